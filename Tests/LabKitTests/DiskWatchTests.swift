@@ -15,9 +15,9 @@ import Testing
                 DiskPoint(atSeconds: 1, slowestSeconds: seconds, writtenBytes: written, discardedBytes: discarded))
         }
         #expect(text(0.01, written: 50_000_000).hasSuffix(" ms"))
-        #expect(text(0.3, written: 400_000).hasSuffix("0.4 MB and discarded 0.0 MB: it was slow by itself"))
-        #expect(text(0.3, written: 60_000_000).hasSuffix("it was busy"))
-        #expect(text(0.3, written: 0, discarded: 256 << 20).hasSuffix("it was busy"))
+        #expect(text(0.3, written: 400_000).hasSuffix("0.4 MB and discarded 0.0 MB: the disk was slow, not busy"))
+        #expect(text(0.3, written: 60_000_000).hasSuffix("the disk was busy"))
+        #expect(text(0.3, written: 0, discarded: 256 << 20).hasSuffix("the disk was busy"))
         let unknown = text(0.3, written: nil)
         #expect(unknown.hasSuffix(" ms"))
     }

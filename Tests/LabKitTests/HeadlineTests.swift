@@ -17,7 +17,7 @@ import Testing
             text.contains(/Writes +12 100 +writes.s, p99 9.90 ms, 64 clients +≥ 2 960 +met +557 000.s .each client/))
         #expect(text.contains("(each client waits for 1 sync: 0.115 ms)") && text.contains("0.230 ms (2 syncs)"))
         #expect(text.contains(/Ingest +– +not measured/), "\(text)")
-        #expect(text.hasSuffix("\nValid: none of 6 204 331 writes read back was lost; all 2 checks passed\n"))
+        #expect(text.hasSuffix("\nValid: 6 204 331 writes were read back, and none was lost; all 2 checks passed\n"))
         let json = try JSONReport.encode(ReportFixture.report())
         let fields = try #require(try JSONSerialization.jsonObject(with: Data(json.utf8)) as? [String: Any])
         let stored = try #require(fields["headline"] as? [[String: Any]])
@@ -53,7 +53,7 @@ import Testing
         var (closed, paced) = (report.scenarios[0], report.scenarios[1])
         (closed.scenario, paced.scenario, paced.offeredPerSecond) = ("ingest", "ingest_100k", 100_000)
         report.scenarios.append(closed)
-        #expect(ConsoleReport.summary(report).contains("records/s, p99 9.90 ms a batch"), "an old run")
+        #expect(ConsoleReport.summary(report).contains("records/s, p99 9.90 ms per batch"), "an old run")
         report.scenarios.append(paced)
         report.scenarios[0].stallSeconds = 1.2345
         let text = ConsoleReport.summary(report)

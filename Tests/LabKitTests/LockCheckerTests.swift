@@ -45,7 +45,7 @@ private func verdict(_ change: (inout [LockHolding]) -> Void = { _ in }) -> Lock
         let found = verdict { $0[5].token = $0[4].token }
         #expect(found.anomalies == [.repeatedToken: 1])
         #expect(!found.check.passed && found.check.isAboutData)
-        #expect(found.check.detail.hasSuffix("repeated token ×1; first: repeated token: two holders had 50"))
+        #expect(found.check.detail.hasSuffix("repeated token ×1; first: repeated token: two holders had token 50"))
     }
 
     @Test func aLaterHolderWithALowerTokenIsFound() {
@@ -58,7 +58,7 @@ private func verdict(_ change: (inout [LockHolding]) -> Void = { _ in }) -> Lock
 
     @Test func aTokenThatFallsOnlyInTheRegisterIsFound() {
         let found = verdict { $0[3].write?.outcome = .accepted(revision: 70) }
-        #expect(found.examples == ["falling token: the register got 40 after 50"])
+        #expect(found.examples == ["falling token: the register got token 40 after token 50"])
     }
 
     @Test func aLockThatPassesOnBeforeItsReleaseIsFound() {

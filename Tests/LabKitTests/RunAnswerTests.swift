@@ -46,7 +46,7 @@ import Testing
         report.curve?.points[1].misses = ["p99<10ms: found 12 ms"]
         #expect(RunAnswer(report).sentence?.hasPrefix("Offer up to 300 operations a second") == true)
         report.suite = "search"
-        #expect(RunAnswer(report).sentence == "No rate was found that keeps p99<10ms.")
+        #expect(RunAnswer(report).sentence == "No rate was found that meets p99<10ms.")
     }
 
     @Test func aSuiteFoldsAllButItsHeadlineAway() {

@@ -30,7 +30,7 @@ import Testing
 
     @Test func scatterIsNoTrendButACollapseIs() throws {
         let scattered = try #require(check([1, 90, 104, 88, 110, 95, 112, 99, 109]))
-        #expect(scattered.passed && scattered.detail.hasSuffix("which its scatter explains"), "\(scattered)")
+        #expect(scattered.passed && scattered.detail.hasSuffix("which may be chance"), "\(scattered)")
         let collapse = try #require(check([1, 100, 101, 99, 100, 20, 21, 19, 20]))
         #expect(!collapse.passed && collapse.figures == ["kv_a"])
     }

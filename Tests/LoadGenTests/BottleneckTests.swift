@@ -89,7 +89,7 @@ import Testing
         }
         for pace in [Bottleneck.Pace.kept, .missed, .clients] {
             for found in [changing([node()], pace), changing([], pace)] {
-                #expect(found.limit != .rate && found.finding.contains("means over a changing load"))
+                #expect(found.limit != .rate && found.finding.contains("averages over a changing load"))
             }
             #expect(changing([node { $0.loop = 0.97 }], pace).limit == .loop)
         }

@@ -107,7 +107,7 @@ import Testing
                 "w: a record is one value of random bytes, where YCSB has fields of printable characters",
                 "w: an update writes a whole value, where YCSB writes one field",
                 "w:3: the run ends after --duration, not after an operationcount of 5000",
-                "w:11: keys are written in their order, where YCSB's insertorder=hashed scatters",
+                "w:11: keys are written in their order, where YCSB's insertorder=hashed mixes them",
             ])
         let scans = try translate("readproportion=0\nupdateproportion=1\nscanproportion=2\n").load
         #expect(scans.mix.text == "33.3333 % update, 66.6667 % scan" && scans.scanLength == 1000)
@@ -156,7 +156,7 @@ import Testing
         ("scanproportion=1\nminscanlength=5", "minscanlength=5"),
         ("scanproportion=1\nscanlengthdistribution=zipfian", "equally likely"),
         ("scanproportion=1\nmaxscanlength=5000", "1000 keys in the longest scan, not 5000"),
-        ("fieldlengthdistribution=histogram", "histogram"), ("fieldlengthdistribution=uniform", "each field's"),
+        ("fieldlengthdistribution=histogram", "histogram"), ("fieldlengthdistribution=uniform", "each field"),
         ("fieldcount=1\nfieldlength=1", "8 bytes in a value, not 1"), ("maxexecutiontime=7200", "not 7200"),
         ("workload=site.ycsb.workloads.TimeSeriesWorkload", "follows CoreWorkload"), ("target=500", "evenly"),
         ("readproportion=0", "not loaded first"), ("measurement.interval=both", "'measurement.interval'"),

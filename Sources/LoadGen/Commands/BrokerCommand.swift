@@ -6,7 +6,7 @@ import LoadCore
 struct BrokerCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "broker",
-        abstract: "Writes and reads topics: batches, single records, delivery times; verifies the ingest topic.",
+        abstract: "Runs only the topic scenarios (batches, single records, delivery times), and verifies ingest.",
         shouldDisplay: false)
 
     @OptionGroup var options: LabOptions
@@ -22,7 +22,7 @@ struct BrokerCommand: ParsableCommand, LabCommand {
 struct GroupsCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "groups",
-        abstract: "A hundred members of a consumer group divide a topic on a fresh cluster, then commit all the time.",
+        abstract: "Measures a consumer group of 100 members on a new cluster: its rebalances and offset commits.",
         shouldDisplay: false)
 
     @OptionGroup var options: LabOptions

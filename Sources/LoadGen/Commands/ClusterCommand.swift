@@ -14,7 +14,7 @@ import UserInput
 struct ClusterCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "cluster",
-        abstract: "Starts a cluster, prints its endpoints as JSON, and keeps it until Ctrl-C.",
+        abstract: "Starts a cluster, prints its endpoints as JSON, and runs until Ctrl-C.",
         discussion: "The JSON is printed once, in one line, when the cluster has a leader.")
 
     @Option(help: "How many nodes.")
@@ -37,13 +37,13 @@ struct ClusterCommand: ParsableCommand, DirectCommand {
     @Option(help: "The embedded cluster's security: none, TLS alone, or TLS with a user and permissions.")
     var security = SecurityLevel.off
 
-    @Option(help: "Where the data goes.", typed: TypedOption.path)
+    @Option(help: "The folder for the nodes' data.", typed: TypedOption.path)
     var folder: String = ".bench-data"
 
     @Flag(help: "Keep the data and the logs.")
     var keepData = false
 
-    @Flag(help: "Run a debug build as it is.")
+    @Flag(help: "Run a debug build, instead of rebuilding for release.")
     var debugOk = false
 
     /// The JSON document that the command prints.

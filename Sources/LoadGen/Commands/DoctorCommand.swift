@@ -11,15 +11,16 @@ import UserInput
 struct DoctorCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "doctor",
-        abstract: "Says whether this machine is fit to measure, and what to do about it; --selftest tests LoadGen.")
+        abstract: "Checks whether this machine is fit for benchmarks, and suggests fixes; --selftest tests LoadGen.")
 
-    @Option(help: "Where the data of runs goes.", typed: TypedOption.path)
+    @Option(
+        help: "The folder whose disk is checked. Use the one that runs keep their data in.", typed: TypedOption.path)
     var folder: String = "."
 
     @Flag(help: "Exit with 4 when a check fails; warnings do not count.")
     var strict = false
 
-    @Flag(help: "Test LoadGen itself instead: against servers that stall, fall behind and lose data as a script says.")
+    @Flag(help: "Test LoadGen itself instead, against mock servers that stall, fall behind and lose data.")
     var selftest = false
 
     enum Verdict: String { case ok = "ok  ", warning = "WARN", failure = "FAIL" }
@@ -59,8 +60,8 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         }
         let remedies = [
             "no_other_load": "find the busy process: top", "no_steal": "the host is busy: measure at another time",
-            "no_memory_pressure": "end what needs so much memory",
-            "steady_processor": "the processor changes its speed: measure in turn, with \(ProgramName.loadGen) compare",
+            "no_memory_pressure": "stop the programs that use the most memory",
+            "steady_processor": "the processor's speed varies: \(ProgramName.loadGen) compare allows for that",
         ]
         return log.checks(knowsServers: true).map { check in
             Finding(
@@ -84,7 +85,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
             check: "timer",
             detail: "a sleeping thread wakes \(NumberText.milliseconds(floor.p50Seconds)) ms late, p99 "
                 + "\(NumberText.milliseconds(floor.p99Seconds)) ms",
-            remedy: "latencies below that are the machine's, not the server's")
+            remedy: "shorter latencies can't be told apart from this machine's own delay")
     }
 
     private func disk() throws(LoadGenError) -> Finding {
@@ -99,7 +100,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
             + "\(NumberText.milliseconds(floor.p99Seconds)) ms"
         guard floor.minimumSeconds >= Self.syncSecondsMin else {
             return Finding(
-                verdict: .failure, check: "disk", detail: detail + ": nothing is made durable here",
+                verdict: .failure, check: "disk", detail: detail + ": too fast to have reached a disk",
                 remedy: "choose a folder on a disk: \(ProgramName.loadGen) doctor --folder DIR")
         }
         return Finding(
@@ -112,7 +113,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         let free = statvfs(folder, &disk) == 0 ? UInt64(disk.f_bavail) * UInt64(disk.f_frsize) : 0
         return Finding(
             verdict: free < Self.spaceBytesMin ? .warning : .ok, check: "room",
-            detail: "\(free >> 20) MiB are free in \(folder)", remedy: "a run of a minute needs some GiB")
+            detail: "\(free >> 20) MiB are free in \(folder)", remedy: "a run of one minute needs several GiB")
     }
 
     /// - Parameter path: the file with the first processor's governor. It is missing without frequency scaling.
@@ -135,15 +136,15 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
             Finding(
                 verdict: isShared ? .warning : .ok, check: "processors",
                 detail: "\(environment.processors) × \(environment.cpu)",
-                remedy: "three servers and LoadGen share them: compare with runs on this machine only"),
+                remedy: "three servers and LoadGen share these processors: compare only with runs on this machine"),
             Finding(
                 verdict: isInMemory ? .failure : .ok, check: "file_system",
                 detail: "\(environment.fileSystem) (\(environment.mountOptions))",
-                remedy: "its speed is not that of a disk: start LoadGen in a folder on one"),
+                remedy: "this file system is in memory: start LoadGen in a folder on a disk"),
             Finding(
                 verdict: environment.build == "release" ? .ok : .warning, check: "build",
                 detail: "LoadGen was built for \(environment.build)",
-                remedy: "runs build themselves for release first, unless --debug-ok is given"),
+                remedy: "before a run, LoadGen rebuilds itself for release, unless --debug-ok is given"),
         ]
     }
 }

@@ -8,7 +8,7 @@ import UserInput
 struct PartitionsCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "partitions",
-        abstract: "Many partitions: start of all nodes, quiet nodes, a killed leader of a third (--partitions 1000).",
+        abstract: "Measures idle cost, failover and start time with many partitions (default: --partitions 1000).",
         shouldDisplay: false)
 
     @OptionGroup var options: LabOptions
@@ -23,10 +23,10 @@ struct PartitionsCommand: ParsableCommand, LabCommand {
 struct SoakCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "soak",
-        abstract: "A steady load on topics that keep little: memory, open files and disk must stay flat.",
+        abstract: "Loads topics with a short retention, and checks that memory, open files and disk use don't grow.",
         shouldDisplay: false)
 
-    @Option(help: "How long (default: 1).", transform: TypedOption.minutes)
+    @Option(help: "The length of the run (default: 1).", transform: TypedOption.minutes)
     var minutes: Double?
 
     @OptionGroup var options: LabOptions

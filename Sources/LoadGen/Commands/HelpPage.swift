@@ -79,8 +79,8 @@ struct HelpPage {
             + options.filter { Self.basics.contains($0.name ?? "") }.map(\.text)
         return lines.joined(separator: "\n") + "\n\n"
             + Self.wrapped(
-                "MORE OPTIONS: '\(ProgramName.loadGen) \(command) kv_a --help' explains all that apply to kv_a, and so "
-                    + "for each workload: " + others.map { "--" + $0 }.joined(separator: " ")) + "\n"
+                "MORE OPTIONS: '\(ProgramName.loadGen) \(command) kv_a --help' explains them for a workload, "
+                    + "here kv_a: " + others.map { "--" + $0 }.joined(separator: " ")) + "\n"
     }
 
     private static func wrapped(_ text: String) -> String {

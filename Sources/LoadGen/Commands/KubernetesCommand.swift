@@ -8,8 +8,8 @@ struct KubernetesCommand: ParsableCommand, LabCommand {
         commandName: "kubernetes",
         abstract: "Updates, lists and watches objects as Kubernetes does, on Strata or on etcd.",
         discussion: """
-            Clients update values of 2 KiB (--value-size) by compare-and-set. Meanwhile one lists them in pages at one \
-            revision, and watchers follow them. Every answer and every event is checked.
+            Clients update values of 2 KiB (--value-size) by compare-and-set. Meanwhile another client lists them in \
+            pages at one revision, and watchers follow the changes. Every answer and every event is checked.
 
             --endpoints takes the client addresses of anything that speaks etcd's v3 API: etcd, or the gRPC ports of \
             Strata with --history on. The connections are spread over exactly these addresses.

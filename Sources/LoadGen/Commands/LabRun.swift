@@ -30,7 +30,7 @@ enum LabRun {
             return .success
         }
         guard plans.count == 1 || !options.json else {
-            throw .usage("--json prints one document, and this makes \(plans.count): read the run.json of each")
+            throw .usage("--json prints one run, but this command makes \(plans.count); read each run's run.json")
         }
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: options.debugOk)
         for plan in plans { try DescriptorLimit.require(connections: plan.connectionsMax) }
@@ -132,8 +132,8 @@ enum LabRun {
         try target.check(plan)
         guard plan.kind == .failover, target.respEndpoints.isEmpty else { return }
         throw .cluster(
-            "failover writes over RESP, and no member tells an address for that: start the servers with --resp (and "
-                + "--advertise when they listen on 0.0.0.0), or give --endpoints the RESP address of a lone one")
+            "failover writes over RESP, but no member reports a RESP address: start the servers with --resp (and "
+                + "--advertise when they listen on 0.0.0.0), or give --endpoints the RESP address of a single node")
     }
 
     /// Says before a run, not after it, that its results can't be written.
@@ -177,7 +177,7 @@ enum LabRun {
                 ) { bytes in
                     guard plan.progress != .json, plan.progress != .silent else { return }
                     StandardError.write(
-                        "waiting for the disk to write \(NumberText.fixed(bytes / 1e6, 0)) MB from before\n")
+                        "waiting for \(NumberText.fixed(bytes / 1e6, 0)) MB of earlier writes to reach the disk\n")
                 }
             }
             // Probe before choosing the ports, so that the nodes bind them soon after the choice.
@@ -260,7 +260,7 @@ enum LabRun {
         guard isBrief, report.isSuite, report.state == .complete, !report.dataCheckFailed, let page = files.first
         else { return ConsoleReport.render(report, files: files) }
         return ConsoleReport.brief(report)
-            + "\nEvery scenario, with charts (--verbose prints the table):\n  \(page)\n"
+            + "\nThe full report, with every scenario and charts (--verbose prints the scenarios here):\n  \(page)\n"
     }
 
     /// Returns the exit status of a finished run. Data loss has the highest priority.

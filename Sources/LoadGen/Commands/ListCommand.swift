@@ -56,7 +56,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
                 Row("Strata, RESP", "keys: suite, run, search, sweep, failover, chaos"),
                 Row(
                     "Strata, gRPC",
-                    "by the Swift client: records and groups, and the keys of a running cluster without RESP"),
+                    "the Swift client: records, consumer groups, and keys if a running cluster has no RESP"),
                 Row("Strata, HTTP", "keys: --protocol http"),
                 Row("etcd's API", "--protocol etcd, kubernetes, peers etcd: the same requests to Strata and to etcd"),
                 Row("Kafka's protocol", "--protocol kafka, kafka: the same requests to Strata and to Kafka"),
@@ -81,7 +81,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
     private static func optionRow(_ kind: ComparisonKind) -> Row {
         let changes = kind.sides(executable: "").flatMap(\.changed)
         let (name, positions) = (changes.first?.key ?? .io, changes.map(\.value))
-        return Row("--" + name.rawValue, positions.joined(separator: ", ") + "; told apart by compare " + kind.rawValue)
+        return Row("--" + name.rawValue, positions.joined(separator: ", ") + "; measure with compare " + kind.rawValue)
     }
 
     /// The rows of the suites, named as in the result tables; then the workloads.
@@ -89,17 +89,17 @@ struct ListCommand: ParsableCommand, DirectCommand {
         [
             Row("skiplist_*", "suite: one thread on the memtable's skip list, in this process"),
             Row("ingest", "suite, broker: batches of 1000 records to several partitions, acknowledged by a quorum"),
-            Row("ingest_100k", "suite: records at a steady rate, timed from when they are due"),
+            Row("ingest_100k", "suite: records at a steady rate, each timed from its scheduled start"),
             Row(
                 "consume_records, consume_batches",
-                "suite, broker: what was ingested is read, record by record or packed"),
-            Row("delivery", "suite, broker: from when a batch is due until a consumer has it"),
+                "suite, broker: reads the records of ingest, one by one or in batches"),
+            Row("delivery", "suite, broker: the time from a batch's scheduled send until a consumer has it"),
             Row(
                 "produce_record_*, produce_request_*",
-                "suite, broker: many senders of single records, together or alone"),
+                "suite, broker: many senders of single records, with shared batches or one request each"),
             Row("kv_write, kv_read, kv_read_follower", "suite: SET and linearizable GET, closed loop"),
-            Row("failover", "suite, failover: writes at a steady rate while leaders are disturbed"),
-            Row("chaos", "chaos: writes at a steady rate while everything breaks"),
+            Row("failover", "suite, failover: writes at a steady rate during faults of the leader"),
+            Row("chaos", "chaos: writes at a steady rate during random faults"),
             Row("group_settle, group_commit", "groups: members join and leave, offsets are committed"),
             Row("kubernetes_*", "kubernetes: updates by compare-and-set, paged lists, and events of watchers"),
             Row("storage_*", "storage: " + StorageVerb.allCases.map(\.rawValue).joined(separator: " ")),
@@ -112,23 +112,23 @@ extension ChaosFault {
     /// The fault's description, in one line.
     var summary: String {
         switch self {
-        case .kill: "SIGKILL, and what was not synced is gone"
+        case .kill: "SIGKILL; unsynced data is lost"
         case .graceful: "SIGTERM"
         case .pause: "SIGSTOP, and SIGCONT later"
         case .partition: "a node and its peers don't reach each other"
-        case .partitionIn: "a node hears no peer"
-        case .partitionOut: "no peer hears a node"
-        case .partitionClosed: "connections of a node end, and no new ones are made"
+        case .partitionIn: "a node receives nothing from its peers"
+        case .partitionOut: "a node can't send to its peers"
+        case .partitionClosed: "a node's connections close, and new ones are refused"
         case .bridge: "two nodes don't reach each other, and both reach the rest"
-        case .longCut: "a node is cut off for long, and another one soon after it is back"
-        case .slowLinks: "all that a node sends and hears is late"
-        case .lossyLinks: "all that nodes send is late by changing times, and some of it is lost"
+        case .longCut: "a node is cut off for a long time; soon after its return, another node is cut off"
+        case .slowLinks: "a node's traffic is delayed in both directions"
+        case .lossyLinks: "all traffic between nodes has delay, jitter and packet loss"
         case .resets: "connections of a node break again and again"
         case .clockBack: "the wall clock is set back by an hour"
         case .clockForth: "the wall clock is set forward by an hour"
-        case .diskStall: "the disk takes no write and no sync any more"
-        case .diskFull: "writes fail as the disk is full"
-        case .diskLow: "only the node's reserve is left on its disk"
+        case .diskStall: "writes and syncs hang"
+        case .diskFull: "writes fail because the disk is full"
+        case .diskLow: "the disk has no free space except the node's reserve"
         case .bitFlip: "a bit of a file flips while the node is down"
         case .replace: "a node loses its folder and comes back as a new member"
         }

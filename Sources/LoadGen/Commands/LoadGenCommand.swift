@@ -11,21 +11,30 @@ import UserInput
 struct LoadGenCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: ProgramName.loadGen,
-        abstract: "Measures Strata, breaks it, and looks for lost writes.",
+        abstract: "Benchmarks Strata, injects faults, and checks for lost writes.",
         discussion: """
             \(examples.map { "# \($0.purpose)\n\(ProgramName.loadGen) \($0.line)" }.joined(separator: "\n"))
 
-            To run, search and compare run, add --endpoints localhost:9092 for a cluster that runs already. To run and \
-            compare run, add --vary clients=1,8,64 for a curve.
+            Add --endpoints localhost:9092 to 'run', 'search' or 'compare run' to measure a running cluster. Add \
+            --vary clients=1,8,64 to 'run' or 'compare run' to measure a curve.
 
-            Without arguments: three server processes on this machine, about a minute of load, three killed leaders, \
-            and the acknowledged keys and the ingest row's topic read back after a restart.
+            Without arguments, LoadGen starts three servers on this machine, measures them for about a minute, and \
+            kills the leader three times. Then it restarts the servers, and reads back the acknowledged keys and the \
+            records of the ingest scenario.
 
-            '\(ProgramName.loadGen) list' names all suites, workloads and faults, and further commands: \
-            \(unlisted.map { $0._commandName }.joined(separator: ", ")). compare has the presets peers and kafka.
+            '\(ProgramName.loadGen) list' describes all suites, workloads and faults, and these further commands: \
+            \(unlisted.map { $0._commandName }.joined(separator: ", ")). 'compare peers' and 'compare kafka' \
+            compare Strata with other systems.
 
-            Exit codes: 0 done · 1 failed · 2 wrong usage · 3 acknowledged data lost or wrong · 4 not valid (--strict) \
-            · 5 --fail-if-slower can't tell · 99 a --threshold or --fail-if-slower missed · 130 interrupted.
+            Exit codes:
+              0    success
+              1    failure
+              2    wrong usage
+              3    acknowledged data was lost or wrong
+              4    the run is not valid (only with --strict)
+              5    --fail-if-slower could not decide
+              99   a --threshold or --fail-if-slower was missed
+              130  interrupted
             """,
         version: RunEnvironment.version,
         subcommands: unlisted + ReportCommand.verbs + [SelfTestCommand.self, GroupMemberCommand.self],
@@ -47,9 +56,9 @@ struct LoadGenCommand: ParsableCommand {
     static let examples: [(purpose: String, line: String)] = [
         ("Measure a cluster of three nodes in half a minute:", "suite quick"),
         ("Run one workload, and fail if it is too slow:", "run kv_a --rate 5k --threshold 'p99<20ms'"),
-        ("Find the highest rate of a workload file:", "search Workloads/ycsb-b.yaml"),
+        ("Find the highest sustainable rate for a workload file:", "search Workloads/ycsb-b.yaml"),
         ("Compare two settings of the server:", "compare run kv_a --side '--io posix' --side '--io uring'"),
-        ("Make the pages of all stored runs:", "report"),
+        ("Write the HTML reports of all stored runs:", "report"),
     ]
 
     /// Commands for special questions. The help only names them.
@@ -82,7 +91,8 @@ extension LabCommand {
 
 struct FailoverCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
-        commandName: "failover", abstract: "Disturbs the leader again and again under load (--fault); then verifies.")
+        commandName: "failover",
+        abstract: "Measures how long writes stop after a fault of the leader (--fault), then verifies the data.")
 
     @OptionGroup var options: LabOptions
 
@@ -98,9 +108,9 @@ struct FailoverCommand: ParsableCommand, LabCommand {
 struct ChaosCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
         commandName: "chaos",
-        abstract: "Injects random faults from a seed into a cluster, under load; then proves that nothing broke.")
+        abstract: "Injects random faults into a cluster under load, then checks its answers and its data.")
 
-    @Option(help: "How long (default: 1).", transform: TypedOption.minutes)
+    @Option(help: "The length of the run (default: 1).", transform: TypedOption.minutes)
     var minutes: Double?
 
     @Option(
@@ -113,7 +123,7 @@ struct ChaosCommand: ParsableCommand, LabCommand {
     @Option(help: "The servers' --history: on or off.", transform: TypedValue.word)
     var history: String?
 
-    @Option(help: "The servers' --log-retained. With 65536, a node that was away comes back by snapshot.")
+    @Option(help: "The servers' --log-retained. With 65536, a returning node gets a snapshot.")
     var logRetained: String?
 
     @Flag(help: "Write the record log to a compacted topic, so that faults also hit its cleaning.")

@@ -10,7 +10,7 @@ import UserInput
 struct MergeCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "merge",
-        abstract: "Makes one run of those that several generators measured at the same time.",
+        abstract: "Merges the runs of several load generators that ran at the same time.",
         discussion: """
             Histograms are merged, never percentiles. Generators begin together with `run … --meet NAME/COUNT`; the \
             result says whether they did, and how far their clocks were apart.

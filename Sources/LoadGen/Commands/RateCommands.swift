@@ -5,7 +5,8 @@ import LoadCore
 
 struct SearchCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
-        commandName: "search", abstract: "Finds the highest rate that keeps an objective without a growing queue.",
+        commandName: "search",
+        abstract: "Finds the highest rate that meets an objective (--slo) without a growing queue.",
         discussion: Workload.help)
 
     @OptionGroup(title: "The load") var workload: WorkloadOptions
@@ -21,7 +22,7 @@ struct SearchCommand: ParsableCommand, LabCommand {
 
 struct SweepCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
-        commandName: "sweep", abstract: "Measures latency against throughput, and names the knee of the curve.",
+        commandName: "sweep", abstract: "Measures latency against throughput, and finds the knee of the curve.",
         discussion: Workload.help)
 
     @Option(help: "The rates, per second, separated by commas (default: doubled from --from until one fails).")

@@ -11,11 +11,12 @@ import UserInput
 struct ReportCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "report",
-        abstract: "Makes the pages of stored runs again; also report trend, verify, reproduce and merge.",
+        abstract: "Regenerates the reports of stored runs. Subcommands: trend, verify, reproduce and merge.",
         discussion: """
-            Without a run: report.html for every run in the results folder that has none, and index.html over all. \
-            One run: all files that are made from its run.json. Two runs: pair.html in the results folder. A stored \
-            comparison: its page. A run is its id, its folder, or the path of a run.json.
+            Without arguments, it writes each missing report.html in the results folder, and an index.html of all \
+            runs. With one run, it regenerates that run's files from its run.json. With two runs, it shows them side \
+            by side in pair.html. With a stored comparison, it regenerates its page. Name a run by its id, its folder, \
+            or the path of its run.json.
 
             \(verbs.map { "report \($0._commandName): \($0.configuration.abstract)" }.joined(separator: "\n"))
             """)
@@ -43,7 +44,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
     @Option(help: "Rows of a comparison's figure: whole names or parts of names, separated by semicolons.")
     var rows: String?
 
-    @Flag(help: "Judge the samples of a stored comparison by today's rule, and store the new verdicts.")
+    @Flag(help: "Judge the samples of a stored comparison by this version's rule, and store the new verdicts.")
     var judgeAgain = false
 
     @Option(help: "Folder for results.", typed: TypedOption.path)
@@ -56,7 +57,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
 
     /// Writes the requested files and prints their paths.
     func write() throws(LoadGenError) {
-        guard runs.count <= 2 else { throw .usage("two runs can stand side by side, not \(runs.count)") }
+        guard runs.count <= 2 else { throw .usage("report takes at most two runs, not \(runs.count)") }
         guard !runs.isEmpty || !svg else { throw .usage("--svg needs a run: \(ProgramName.loadGen) report RUN --svg") }
         guard rows == nil || svg else { throw .usage("--rows chooses the rows of a figure; add --svg") }
         do {
@@ -151,7 +152,7 @@ struct ReportCommand: ParsableCommand, DirectCommand {
             let hasPage = FileManager.default.fileExists(atPath: run + "/report.html")
             if hasPage, known.contains(name) { continue }
             guard let report = try? StoredRun.read(run) else {
-                StandardError.write("left out, as its run.json can't be read: \(run)\n")
+                StandardError.write("skipped a run whose run.json can't be read: \(run)\n")
                 continue
             }
             if !hasPage { _ = try RunFiles.writeAgain(report, folder: run) }

@@ -12,14 +12,14 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "reproduce",
         abstract:
-            "Prints the command that repeats a stored run or comparison, or runs it; says what is different here.",
+            "Prints or runs the command that repeats a stored run or comparison, and lists how this setup differs.",
         discussion: "Afterwards `\(ProgramName.loadGen) compare runs OLD NEW` compares the two runs.",
         shouldDisplay: false)
 
     @Argument(help: "A run or a comparison: its id, its folder, or its JSON file.")
     var stored: String
 
-    @Flag(help: "Run it.")
+    @Flag(help: "Run the command instead of printing it.")
     var run = false
 
     @Option(help: "Folder for results.", typed: TypedOption.path)
@@ -54,7 +54,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
             return (report.environment, Self.command(report), Self.changes(to: environment, for: report))
         }
         guard let arguments = comparison.repeatingArguments else {
-            throw .usage("that comparison has no command line; it is of an earlier version, or of stored runs")
+            throw .usage("that comparison has no command line; an earlier version made it, or it compares stored runs")
         }
         return (comparison.environment, [ProgramName.loadGen] + arguments, comparison.changes(to: environment))
     }

@@ -6,7 +6,7 @@ import LoadCore
 
 struct RunCommand: ParsableCommand, LabCommand {
     static let configuration = CommandConfiguration(
-        commandName: "run", abstract: "Measures one workload: as fast as it goes, or at a given rate.",
+        commandName: "run", abstract: "Measures one workload, at full speed or at a given rate.",
         discussion: Workload.help)
 
     /// Declared only for the help. `normalise(_:)` passes a command line with `--vary` to `compare`.

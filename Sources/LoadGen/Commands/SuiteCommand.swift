@@ -11,7 +11,7 @@ import UserInput
 
 struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
     static let configuration = CommandConfiguration(
-        commandName: "suite", abstract: "Runs what belongs together: everything in a minute, or one side in depth.",
+        commandName: "suite", abstract: "Runs a set of scenarios: an overview in a minute, or one area in depth.",
         discussion: Name.allCases.map { "\($0.rawValue): \($0.summary)" }.joined(separator: "\n"))
 
     enum Name: String, ExpressibleByArgument, CaseIterable {
@@ -20,11 +20,11 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
         var summary: String {
             switch self {
             case .main: "skip list, topics, keys, three killed leaders, verification: about a minute"
-            case .quick: "the same with shorter windows: about half a minute"
-            case .full: "main, each workload of run, value sizes, both sweeps and every fault: about half an hour"
-            case .storage: "the engine in this process, verb after verb of db_bench: a few minutes"
-            case .failover: "every fault that a leader can have, ten times each: about five minutes"
-            case .endurance: "mixed keys for half an hour, then topics that keep little for as long"
+            case .quick: "the same with shorter measurements: about half a minute"
+            case .full: "main, each workload of run, three value sizes, two sweeps, leader faults: about half an hour"
+            case .storage: "the storage engine alone, with the benchmarks of RocksDB's db_bench: a few minutes"
+            case .failover: "every fault of the leader except transfer, ten trials each: about five minutes"
+            case .endurance: "the workload kv_a for half an hour, then soak for half an hour"
             }
         }
 

@@ -7,14 +7,14 @@ import UserInput
 
 struct TrendCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
-        commandName: "trend", abstract: "Finds the runs since which something is faster or slower.",
+        commandName: "trend", abstract: "Finds the stored runs at which a result became faster or slower.",
         discussion: """
-            Looks at all valid runs of the results folder, each suite, configuration and host for itself. A change \
-            needs four runs after it. Docs/Measure/Reports.md says how it is found.
+            Compares valid runs of the results folder that have the same suite, configuration and host. A change is \
+            found only with four runs after it. Docs/Measure/Reports.md describes the method.
             """,
         shouldDisplay: false)
 
-    @Argument(help: "Only measures whose name holds this: kv_write, service_p50 (default: rates, p99 and gaps).")
+    @Argument(help: "A part of the measures' names, such as kv_write or service_p50 (default: rates, p99 and gaps).")
     var metric: String?
 
     @Option(help: "Folder for results.", typed: TypedOption.path)

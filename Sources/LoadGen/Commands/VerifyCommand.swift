@@ -9,10 +9,10 @@ import UserInput
 struct VerifyCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify",
-        abstract: "Checks the files and the numbers of a stored run, and says what its own checks found.",
+        abstract: "Checks the files and the numbers of a stored run, and prints the results of the run's checks.",
         discussion: """
-            Exit codes as of the run itself: 3 when it lost data, 4 with --strict when it is not valid; 1 when its \
-            files were changed or its numbers break a rule.
+            Exits with 1 if the run's files were changed or its numbers are inconsistent. Otherwise it exits as the \
+            run itself did: for example with 3 if data was lost, or with 4 under --strict if the run is not valid.
             """,
         shouldDisplay: false)
 

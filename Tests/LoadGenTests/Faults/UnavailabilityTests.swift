@@ -80,7 +80,8 @@ import Testing
         #expect(LabRun.status(of: report, isStrict: true) == .invalid)
         let text = ConsoleReport.render(report, files: [])
         #expect(text.contains("INVALID"))
-        #expect(text.contains("✗ unavailability_bounded: kill of leader 2.01 s instead of 1.50 s (1 of 1)"), "\(text)")
+        let detail = "kill of leader stopped writes for 2.01 s, with a bound of 1.50 s (exceeded 1 of 1 times)"
+        #expect(text.contains("✗ unavailability_bounded: " + detail), "\(text)")
         #expect(text.contains("EXCEEDED ×1"))
         let metrics = PrometheusReport.render(report)
         for line in ["loadgen_run_valid", "loadgen_check_passed", "loadgen_chaos_unavailability_exceeded_total"] {

@@ -37,8 +37,8 @@ extension SelfTest {
         let mean = workers.reduce(0.0) { $0 + Double($1.value(at: 0.5)) } / Double(workers.count) / 1e9
         return SelfTestVerdict(
             passed: whole == parts,
-            detail: "p50 of four workers is \(milliseconds(parts.value(at: 0.5))) ms, as of one; the mean of their p50 "
-                + "would be \(milliseconds(mean))")
+            detail: "the merged p50 of four workers is \(milliseconds(parts.value(at: 0.5))) ms; "
+                + "the mean of their p50s would be \(milliseconds(mean)) ms")
     }
 
     /// Compares an open loop's percentiles with the calculated ones.
@@ -112,9 +112,9 @@ extension SelfTest {
             let (possible, impossible) = (try offer(capacity / 2), try offer(capacity * 2))
             return SelfTestVerdict(
                 passed: possible.isSustained && !impossible.isSustained,
-                detail: "of \(NumberText.rate(capacity))/s, half is "
+                detail: "with a capacity of \(NumberText.rate(capacity))/s, half that rate is "
                     + (possible.isSustained ? "sustained" : "refused (\(possible.misses.joined(separator: "; ")))")
-                    + ", twice is " + (impossible.isSustained ? "sustained" : "refused: ")
+                    + ", twice that rate is " + (impossible.isSustained ? "sustained" : "refused: ")
                     + impossible.misses.joined(separator: "; "))
         }
     }

@@ -10,7 +10,7 @@ import LoadCore
 struct SelfTestCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "selftest",
-        abstract: "Proves LoadGen itself: against servers that stall, fall behind and lose data as a script says.",
+        abstract: "Tests LoadGen itself, against mock servers that stall, fall behind and lose data.",
         shouldDisplay: false)
 
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
@@ -47,7 +47,7 @@ enum SelfTest {
         // Runs that are started here keep their data below their working folder.
         guard (try? FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)) != nil,
             FileManager.default.changeCurrentDirectoryPath(folder)
-        else { throw .failed("can't work in \(folder)") }
+        else { throw .failed("can't create or enter \(folder)") }
         var failures = 0
         for check in checks {
             let begun = MonotonicClock.now()
@@ -64,7 +64,7 @@ enum SelfTest {
                 "\(verdict.passed ? "ok  " : "FAIL") \(check.name) (\(seconds) s): \(verdict.detail)\n")
         }
         guard failures == 0 else {
-            throw .failed("\(failures) of \(checks.count) checks failed: don't believe what this LoadGen measures here")
+            throw .failed("\(failures) of \(checks.count) checks failed: don't trust LoadGen's results on this machine")
         }
         return .success
     }

@@ -41,7 +41,7 @@ extension ForeignWorkload {
         } else {
             note(
                 "a producerRate of \(rate.text) asks for the highest rate, so the run is a closed loop; LoadGen search "
-                    + "finds the highest rate that keeps a latency", rate.line, unless: "rate")
+                    + "finds the highest rate that meets a latency objective", rate.line, unless: "rate")
         }
         if isRead {
             note(

@@ -71,7 +71,7 @@ extension ForeignWorkload {
         }
         let order = take("insertorder")
         let isHashed = order?.value ?? "hashed" == "hashed"
-        if isHashed { note("keys are written in their order, where YCSB's insertorder=hashed scatters", order?.line) }
+        if isHashed { note("keys are written in their order, where YCSB's insertorder=hashed mixes them", order?.line) }
         // A key is "user" and a number. Most hashes have 19 digits.
         var size = try number("zeropadding", else: 1)
         size.value = 4 + max(size.value, Double(isHashed ? 19 : records.text.count))
@@ -139,7 +139,7 @@ extension ForeignWorkload {
             case "uniform" where size(most.value).value > smallest && least.value < most.value:
                 let first = size(least.value).value < smallest ? "\(Int(smallest))" : size(least.value).text
                 add("value-size", "\(first)..\(size(most.value).text)", setting.line)
-                let text = "the size of a whole value is uniform, from \(first) bytes, where YCSB draws each field's"
+                let text = "the size of a whole value is uniform, from \(first) bytes, where YCSB varies each field"
                 if count.value > 1 || least.value < smallest { note(text, setting.line, unless: "value-size") }
                 return
             case "uniform": break

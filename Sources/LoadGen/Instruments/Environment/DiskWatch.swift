@@ -87,7 +87,7 @@ package final class DiskWatch: Sendable {
 
     static func text(p99Seconds: Double, _ slowest: DiskPoint) -> String {
         var detail =
-            "a durable write beside the run took p99 \(NumberText.milliseconds(p99Seconds)) ms and at most "
+            "LoadGen's test syncs took p99 \(NumberText.milliseconds(p99Seconds)) ms and at most "
             + "\(NumberText.milliseconds(slowest.slowestSeconds)) ms"
         let isSteady = slowest.slowestSeconds <= slowSeconds
         if !isSteady, let written = slowest.writtenBytes, let discarded = slowest.discardedBytes {
@@ -96,7 +96,7 @@ package final class DiskWatch: Sendable {
             detail +=
                 ", while the device wrote \(NumberText.fixed(Double(written) / 1e6, 1)) MB and discarded "
                 + "\(NumberText.fixed(Double(discarded) / 1e6, 1)) MB: "
-                + (isBusy ? "it was busy" : "it was slow by itself")
+                + (isBusy ? "the disk was busy" : "the disk was slow, not busy")
         }
         return detail
     }

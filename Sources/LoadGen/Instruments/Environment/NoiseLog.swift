@@ -174,7 +174,7 @@ public struct NoiseLog: Sendable {
     private static func judge(_ rule: NoiseLimit, _ value: Double, _ name: String) -> Check {
         Check(
             rule.check, passed: value <= rule.flagged,
-            detail: "\(rule.text(value)), at worst (\(name))",
+            detail: "\(rule.text(value)) (worst case: \(name))",
             voidsRun: value > rule.voiding)
     }
 

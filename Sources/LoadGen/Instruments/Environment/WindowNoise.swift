@@ -44,16 +44,16 @@ package struct NoiseLimit: Hashable, Sendable {
     private let what: String
 
     package static let otherLoad = NoiseLimit(
-        check: "no_other_load", flagged: 0.03, voiding: 0.1, what: "of the processors worked for other programs")
+        check: "no_other_load", flagged: 0.03, voiding: 0.1, what: "of the processor time went to other programs")
     package static let steal = NoiseLimit(
-        check: "no_steal", flagged: 0.02, voiding: 0.1, what: "of the processors went to other guests of the host")
+        check: "no_steal", flagged: 0.02, voiding: 0.1, what: "of the processor time went to other virtual machines")
     package static let memory = NoiseLimit(
-        check: "no_memory_pressure", flagged: 0.01, voiding: 0.1, what: "of the time somebody waited for memory")
+        check: "no_memory_pressure", flagged: 0.01, voiding: 0.1, what: "of the time a process waited for memory")
     package static let processor = NoiseLimit(
-        check: "steady_processor", flagged: 0.05, voiding: 0.25, what: "between the fastest and the slowest processor")
+        check: "steady_processor", flagged: 0.05, voiding: 0.25, what: "slowdown of the processor was measured")
     package static let disk = NoiseLimit(
         check: "steady_disk", flagged: 0.02, voiding: 0.05, what: "of the time the disk stalled")
 
-    /// `12.0 % of the processors worked for other programs`.
+    /// `12.0 % of the processor time went to other programs`.
     package func text(_ share: Double) -> String { "\(NumberText.fixed(share * 100, 1)) % \(what)" }
 }

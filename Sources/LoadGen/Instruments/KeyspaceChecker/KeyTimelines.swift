@@ -78,7 +78,7 @@ struct KeyTimelines {
     ) {
         guard let writer, commits[writer] != nil || history.calls[writer].outcome == .unknown,
             history.calls[writer].writes.contains(where: { $0.key == record.key && $0.value == record.value })
-        else { return verdict.note(.unexplained, "\(record.key) is \(record.value) at \(record.revision)") }
+        else { return verdict.note(.unexplained, "\(record.key) is \(record.value) at revision \(record.revision)") }
         let revision = commits[writer] ?? record.revision
         commits[writer] = revision
         guard revision != record.revision else { return }
@@ -89,7 +89,7 @@ struct KeyTimelines {
     private mutating func add(_ change: Change, _ key: String, _ verdict: inout KeyspaceVerdict) {
         var known = unsorted[key]?[change.revision] ?? change
         if known.value != change.value {
-            verdict.note(.inconsistentRevision, "\(key) changed in two ways at \(change.revision)")
+            verdict.note(.inconsistentRevision, "\(key) has two different changes at revision \(change.revision)")
         }
         known.firstEventTime = min(known.firstEventTime, change.firstEventTime)
         unsorted[key, default: [:]][change.revision] = known

@@ -110,7 +110,7 @@ package struct KeyspaceChecker {
             guard earlier > 0, let revision = timelines.commits[place] ?? Self.revision(of: call) else { continue }
             let least: UInt64 = known[earlier - 1].revision
             if revision < least || revision == least && timelines.commits[place] != nil {
-                verdict.note(.staleRead, "\(call.request) has revision \(revision), but began after \(least)")
+                verdict.note(.staleRead, "\(call.request) has revision \(revision), but began after \(least) was seen")
             }
         }
     }
@@ -153,7 +153,7 @@ package struct KeyspaceChecker {
         guard let until = promised[id], time + Self.slackNanoseconds < until, revoking[id] ?? .max > time else {
             return
         }
-        verdict.note(.endedEarly, "lease \(id) was gone \((until - time) / 1_000_000) ms before its time")
+        verdict.note(.endedEarly, "lease \(id) was gone \((until - time) / 1_000_000) ms before its expiry")
     }
 
     /// A commit shows that its comparisons held just before it; any other answer shows the keys that it read.
@@ -187,7 +187,9 @@ package struct KeyspaceChecker {
         _ key: String, _ seen: UInt64, at revision: UInt64, by call: Call, isComparison: Bool
     ) {
         guard let place = timelines.place(of: key, at: revision), let change = timelines.changes[key]?[place] else {
-            if seen > 0 { verdict.note(.inconsistentRevision, "\(key) had revision \(seen) at \(revision)") }
+            if seen > 0 {
+                verdict.note(.inconsistentRevision, "\(key) showed an unknown change \(seen) at revision \(revision)")
+            }
             return
         }
         let version = Version(key: key, place: place)
@@ -199,11 +201,12 @@ package struct KeyspaceChecker {
             let hadEnded = change.value == nil && change.call == nil
             return verdict.note(
                 isComparison ? .staleCompare : hadEnded ? .returned : .staleRead,
-                "\(key) counted as of \(seen) at \(revision), but it had changed at \(change.revision)")
+                "at revision \(revision), \(key) showed revision \(seen), but its last change was \(change.revision)")
         }
         presences[version] = max(presences[version] ?? 0, revision)
         if isOver(change, at: revision, for: call) {
-            verdict.note(.outlived, "\(key) of \(seen) with \(change.lifetime) was still there at \(revision)")
+            verdict.note(
+                .outlived, "\(key), written at \(seen) with \(change.lifetime), still existed at revision \(revision)")
         }
     }
 
@@ -217,7 +220,7 @@ package struct KeyspaceChecker {
         } else if isWatched(after: change.revision, through: revision) {
             verdict.note(
                 isComparison ? .staleCompare : .droppedEvent,
-                "\(version.key) of \(change.revision) counted as missing at \(revision), but no event deleted it")
+                "\(version.key), written at \(change.revision), was missing at \(revision) without a delete event")
         }
         // A commit whose answer was lost may be later than the end of its call.
         let time = call.outcome == .unknown ? .max - Self.slackNanoseconds : call.end
@@ -263,7 +266,8 @@ package struct KeyspaceChecker {
         }
         guard !isInDoubt else { return }
         switch change.lifetime {
-        case .forever: verdict.note(.lost, "\(key) of \(change.revision) is missing at \(absence.revision)")
+        case .forever:
+            verdict.note(.lost, "\(key), written at \(change.revision), is missing at revision \(absence.revision)")
         case .lease(let id):
             verdict.leaseEnds += 1
             checkEnd(ofLease: id, at: absence.time)
@@ -273,7 +277,7 @@ package struct KeyspaceChecker {
                 absence.time + Self.slackNanoseconds < start + milliseconds * 1_000_000,
                 areClocksTrue(from: start, to: absence.time)
             else { return }
-            verdict.note(.endedEarly, "\(key) of \(change.revision) did not last its \(milliseconds) ms")
+            verdict.note(.endedEarly, "\(key), written at \(change.revision), expired before its \(milliseconds) ms")
         }
     }
 
@@ -287,7 +291,7 @@ package struct KeyspaceChecker {
             verdict.note(.outlived, "lease \(id) of \(record.key) never ended")
         }
         for (number, watcher) in history.watchers.enumerated() where watcher.next <= last.revision {
-            verdict.note(.droppedEvent, "watcher \(number) never got from \(watcher.next) to \(last.revision)")
+            verdict.note(.droppedEvent, "watcher \(number) never got revisions \(watcher.next) to \(last.revision)")
         }
     }
 

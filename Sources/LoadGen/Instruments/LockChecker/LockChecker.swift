@@ -21,7 +21,7 @@ package struct LockChecker {
         for holding in holdings.sorted(by: { $0.token > $1.token }) {
             checker.verdict.holdings += 1
             guard holding.token != previous else {
-                checker.verdict.note(.repeatedToken, "two holders had \(holding.token)")
+                checker.verdict.note(.repeatedToken, "two holders had token \(holding.token)")
                 continue
             }
             previous = holding.token
@@ -45,9 +45,9 @@ package struct LockChecker {
     private mutating func judgeTimes(of holding: LockHolding) {
         guard let successor else { return }
         if successor.acquired < holding.requested {
-            verdict.note(.fallingToken, "\(holding.token) was given out after \(successor.token)")
+            verdict.note(.fallingToken, "token \(holding.token) was given out after token \(successor.token)")
         } else if lasts(holding, at: successor.acquired) {
-            verdict.note(.twoHolders, "\(successor.token) got the lock while \(holding.token) had a right to it")
+            verdict.note(.twoHolders, "token \(successor.token) got the lock while token \(holding.token) held it")
         }
     }
 
@@ -57,13 +57,13 @@ package struct LockChecker {
         case .unknown: break
         case .refused:
             if isStale { verdict.staleRefusals += 1 }
-            if lasts(holding, at: write.end) { verdict.note(.refusedHolder, "\(holding.token) could not write") }
+            if lasts(holding, at: write.end) { verdict.note(.refusedHolder, "token \(holding.token) could not write") }
         case .accepted(let revision):
             verdict.acceptedWrites += 1
             if isStale, let successor {
-                verdict.note(.staleWrite, "\(holding.token) wrote after \(successor.token) had got the lock")
+                verdict.note(.staleWrite, "token \(holding.token) wrote after token \(successor.token) got the lock")
             } else if let nextWrite, nextWrite.revision <= revision {
-                verdict.note(.fallingToken, "the register got \(holding.token) after \(nextWrite.token)")
+                verdict.note(.fallingToken, "the register got token \(holding.token) after token \(nextWrite.token)")
             }
             if revision < nextWrite?.revision ?? .max { nextWrite = (holding.token, revision) }
         }

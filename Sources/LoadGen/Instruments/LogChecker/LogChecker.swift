@@ -204,7 +204,7 @@ public struct LogChecker: Sendable {
             found.note(.uncommittedRead, "\(partition)/\(offset): read, while the high watermark was \(highWatermark)")
         }
         guard offset < Self.offsetsMax else {
-            found.note(.unexplained, "\(partition)/\(offset): far behind everything that was sent")
+            found.note(.unexplained, "\(partition)/\(offset): the offset is far beyond all records sent")
             return
         }
         store(value, at: offset, in: partition)
@@ -239,7 +239,7 @@ public struct LogChecker: Sendable {
         if missing > 0 { partitions[partition].log.append(contentsOf: repeatElement(nil, count: missing)) }
         partitions[partition].log[Int(offset)] = value
         guard let send = partitions[partition].send(of: value) else {
-            found.note(.unexplained, "\(partition)/\(offset): \(value.name) was never sent like that")
+            found.note(.unexplained, "\(partition)/\(offset): \(value.name) was never sent, or was altered")
             return
         }
         guard !send.isRead else {
@@ -292,7 +292,7 @@ extension LogChecker {
             verdict.countSend(send.fate == .open ? nil : send.fate == .acknowledged, isStored: send.isRead)
             switch send.fate {
             case .refused:
-                if send.isRead { verdict.note(.unexplained, "\(place): \(value.name) was refused and is there") }
+                if send.isRead { verdict.note(.unexplained, "\(place): \(value.name) was refused, but is stored") }
                 continue
             case .acknowledged:
                 let there = partition.value(at: send.offset)

@@ -111,7 +111,7 @@ package struct TransactionChecker: Sendable {
         if let last = readers[reader, default: Reader()].lastOffsets.updateValue(offset, forKey: partition),
             last >= offset
         {
-            return findings.note(.disorder, "\(place): it had offset \(last) before")
+            return findings.note(.disorder, "\(place): it had already read offset \(last)")
         }
         guard let record, isWritten(record), input.map(isWritten) ?? true else {
             return findings.note(.unexplained, "\(place): no transaction wrote this")

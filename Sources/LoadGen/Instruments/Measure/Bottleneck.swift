@@ -105,8 +105,8 @@ package struct Bottleneck: Codable, Hashable, Sendable {
 
 extension Bottleneck {
     private static let meansText: String =
-        "The shares are means over a changing load, so a peak may have saturated a part. "
-        + "To find the limit, run the highest rate as a steady one."
+        "The percentages are averages over a changing load, so a peak may have saturated a resource. "
+        + "To find the limit, run the peak rate as a constant --rate."
 
     /// The limit and its remedy, as a message.
     package var finding: String {

@@ -95,7 +95,7 @@ private enum HistogramCode {
         while at < plain.count {
             let count = try nextCount(plain, &at)
             if count < 0 {
-                guard count > -Int64(Int32.max) else { throw LabError("a histogram has too many places") }
+                guard count > -Int64(Int32.max) else { throw LabError("a histogram has too many buckets") }
                 index += Int(-count)
                 continue
             }
@@ -121,7 +121,7 @@ private enum HistogramCode {
                 throw LabError("this histogram is compressed; LoadGen reads stored blocks only")
             }
             let length = Int(bytes[at + 1]) | Int(bytes[at + 2]) << 8
-            guard at + 5 + length + 4 <= bytes.count else { throw LabError("a histogram ends in the middle") }
+            guard at + 5 + length + 4 <= bytes.count else { throw LabError("a histogram is truncated") }
             plain += bytes[(at + 5)..<(at + 5 + length)]
             let isLast = bytes[at] == 1
             at += 5 + length

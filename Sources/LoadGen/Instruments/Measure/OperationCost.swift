@@ -172,7 +172,7 @@ extension OperationCost {
 
     package static let columns = ["cpu µs/op", "disk B/op", "syncs/op"]
     package static let explanation =
-        "costs are those of all servers together, warm-up included; syncs are those of the logs"
+        "costs per operation are summed over all servers, warm-up included; syncs/op counts the logs' syncs"
 
     /// One text for each of ``columns``.
     package static func cells(_ cost: OperationCost?) -> [String] {

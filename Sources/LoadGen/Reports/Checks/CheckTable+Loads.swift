@@ -31,7 +31,7 @@ extension CheckTable {
         }
         let detail =
             "\(counts.ok) ok, \(counts.error) not done, \(counts.unknown) unknown"
-            + (evidence.firstError.map { "; first: \($0)" } ?? "")
+            + (evidence.firstError.map { "; first error: \($0)" } ?? "")
         let passed = counts.error == 0 && counts.unknown == 0 && counts.ok > 0
         let isAllowed = !passed && evidence.purpose == .objective && counts.ok > 0
         return .judged(Check("\(evidence.row.scenario)_outcomes", passed: passed, detail: detail, voidsRun: !isAllowed))
@@ -75,7 +75,7 @@ extension CheckTable {
             let verdict = course.rateReached()
             return warning("rate_reached", unless: verdict.isReached, verdict.detail)
         }
-        let detail = misses.isEmpty ? "what was due was done, and no queue grew" : misses.joined(separator: "; ")
+        let detail = misses.isEmpty ? "the offered rate was reached, and no queue grew" : misses.joined(separator: "; ")
         return warning("rate_reached", unless: misses.isEmpty, detail)
     }
 
@@ -86,8 +86,8 @@ extension CheckTable {
         let p99 = pace.response.value(at: 0.99) ?? pace.response.maximum
         return warning(
             "generator_on_time", unless: pace.latenessP99Seconds <= max(lagSecondsMax, lagShareMax * p99),
-            "operations began p99 \(NumberText.milliseconds(pace.latenessP99Seconds)) ms late, which is "
-                + "part of their response time: the true rate may be higher")
+            "LoadGen began operations \(NumberText.milliseconds(pace.latenessP99Seconds)) ms late at p99; "
+                + "this delay counts in their response time")
     }
 
     /// Under faults the counters begin again with each restart, and the restarts test the syncs.
@@ -108,13 +108,13 @@ extension CheckTable {
         let median = latency.value(at: 0.5) ?? latency.maximum
         let detail =
             "\(evidence.row.scenario) p50 \(NumberText.milliseconds(median)) ms, fastest fdatasync "
-            + "\(NumberText.milliseconds(floor)) ms: below it nothing was made durable"
+            + "\(NumberText.milliseconds(floor)) ms; a faster write can't be durable"
         return .judged(Check("above_disk_floor", passed: median >= floor, detail: detail))
     }
 
     static func onDisk(_ evidence: RowEvidence) -> CheckFinding? {
         guard let name = evidence.fileSystem, ["tmpfs", "ramfs"].contains(name) else { return nil }
-        return warning("durable_disk", "the data is on \(name), where a sync costs nothing and keeps nothing")
+        return warning("durable_disk", "the data is on \(name), which is in memory, so nothing is durable")
     }
 
     static func steadyRate(_ evidence: RunEvidence) -> CheckFinding? {

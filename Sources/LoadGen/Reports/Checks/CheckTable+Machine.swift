@@ -105,7 +105,7 @@ extension CheckTable {
             return skipped(limit.check, "the servers' processes are unknown")
         }
         let hit = found.filter { $0.noise.degree >= .warning }
-        var detail = "\(worst.noise.text), at worst (\(worst.figure.name))"
+        var detail = "\(worst.noise.text) (worst case: \(worst.figure.name))"
         if worst.noise.degree == .slight { detail += "; that is part of the figure's uncertainty" }
         if limit == .disk, !hit.isEmpty, worst.figure.noise?.isDeviceUnknown == true {
             detail += "; the device is unknown, so the run's own writes may be the cause"

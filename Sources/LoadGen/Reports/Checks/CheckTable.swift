@@ -45,7 +45,7 @@ package enum CheckTable {
     static let rules: [Rule] = [
         Rule(
             name: "no_other_load", subject: .machine(.otherLoad, warns: true) { $0.otherLoad },
-            meaning: "other programs ran", remedy: "stop the other programs, which top names"),
+            meaning: "other programs ran", remedy: "find the other programs with top, and stop them"),
         Rule(
             name: "no_steal", subject: .machine(.steal, warns: false) { $0.steal },
             meaning: "other virtual machines took processor time", remedy: "measure later, or on dedicated processors"),
@@ -82,7 +82,7 @@ package enum CheckTable {
             name: "steady_rate", subject: .run(steadyRate), meaning: "the rate drifted",
             remedy: "use a longer --warmup and --duration"),
         Rule(name: "no_needless_election", subject: .run(elections), remedy: "look for a slow disk or a busy machine"),
-        Rule(name: "acknowledged_writes_present", subject: .run(readBack), remedy: "report it"),
+        Rule(name: "acknowledged_writes_present", subject: .run(readBack), remedy: "report it as a bug"),
     ]
 
     /// Applies the rules for a row. A failure concerns only that row, except that a server which does not sync makes

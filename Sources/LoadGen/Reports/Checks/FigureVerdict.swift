@@ -28,8 +28,8 @@ package struct FigureVerdict: Encodable, Hashable, Sendable {
 
     /// Tells readers what `±` means, and how to reduce it.
     static let explanation: String =
-        "± is how far a figure may be off: its scatter in the window, plus what a shared machine took from it.\n"
-        + "For closer figures, use a longer --duration or dedicated processors. To tell two things apart, use compare."
+        "± is a figure's uncertainty: its variation during the measurement, plus the noise of a shared machine.\n"
+        + "To reduce it, use a longer --duration or dedicated processors. To compare two setups, use 'compare'."
 
     init(_ measured: MeasuredFigure, in report: RunReport) {
         let name = measured.name

@@ -15,7 +15,8 @@ public enum IndexPage {
         var text =
             "<h1>Runs</h1>\n<p>\(NumberText.counted(entries.count, "run")) on record, "
         text += "\(entries.count(where: \.isValid)) of them valid. "
-        text += "Figures show valid runs only, a line for each suite and configuration, a ring where it changed.</p>\n"
+        text += "Charts show valid runs only, with a line for each suite and configuration. "
+        text += "A ring marks a lasting change.</p>\n"
         let changes = RunTrend.changes(entries)
         text += self.changes(changes) + trends(entries.filter(\.isValid).suffix(trendMax), changes)
         text += "<h2>All runs</h2>\n"
@@ -33,7 +34,7 @@ public enum IndexPage {
             cells[5] = "<span class=\"\(change.isBetter ? "better" : "worse")\">\(cells[5])</span>"
             return cells
         }
-        return "<h2>Changes</h2>\n<p>Since these runs a measure has another level (E-divisive, p ≤ 0.005).</p>\n"
+        return "<h2>Changes</h2>\n<p>These runs began a lasting change in a result (E-divisive test, p ≤ 0.005).</p>\n"
             + Page.table(columns, rows)
     }
 

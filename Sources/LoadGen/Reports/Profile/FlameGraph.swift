@@ -26,7 +26,7 @@ enum FlameGraph {
         let stacks = profile.resolved
         let total = stacks.reduce(0) { $0 + $1.samples }
         let table = Page.table(
-            [Page.Column("function", isText: true), Page.Column("own share")],
+            [Page.Column("function", isText: true), Page.Column("self time")],
             profile.hottest(10).map { [Page.escaped($0.function), $0.share] })
         let all = box("all", share: 1, width: 1, colour: 1, callees: boxes(stacks, depth: 0, of: total, total: total))
         return style + "<p>\(NumberText.grouped(UInt64(total))) samples of all servers. A box is a function, as wide "

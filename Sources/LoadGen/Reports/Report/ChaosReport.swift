@@ -108,8 +108,8 @@ public struct ChaosResult: Codable, Hashable, Sendable {
 
         /// The text for a check's detail.
         fileprivate var message: String {
-            "\(fault) of \(target) \(NumberText.fixed(maxSeconds, 2)) s instead of "
-                + "\(NumberText.fixed(boundSeconds, 2)) s (\(exceeded) of \(times))"
+            "\(fault) of \(target) stopped writes for \(NumberText.fixed(maxSeconds, 2)) s, with a bound of "
+                + "\(NumberText.fixed(boundSeconds, 2)) s (exceeded \(exceeded) of \(times) times)"
         }
     }
 

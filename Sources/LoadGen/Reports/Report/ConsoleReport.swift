@@ -67,7 +67,7 @@ public enum ConsoleReport {
         text += CourseReport.text(report)
         if let curve = report.curve { text += "\n" + curve.text(isSearch: report.isSearch) }
         if let profile = report.profile {
-            text += "\nthe servers' hottest functions, without what they call:\n"
+            text += "\nthe servers' hottest functions, by self time:\n"
             for (function, share) in profile.hottest(5) { text += "  \(share)  \(function.printable)\n" }
         }
         if let failover = report.failover {
@@ -176,7 +176,7 @@ public enum ConsoleReport {
         if let longestWaitSeconds { text += "   longest wait \(NumberText.milliseconds(longestWaitSeconds)) ms" }
         if let longest = result.replacements.maximum {
             let median = NumberText.milliseconds(result.replacements.median)
-            text += "   replaced after p50 \(median) max \(NumberText.milliseconds(longest)) ms"
+            text += "   leader replaced after p50 \(median) max \(NumberText.milliseconds(longest)) ms"
             text += " (\(result.replacements.count) of \(result.trials.count))"
         }
         text += "\n"
@@ -202,7 +202,7 @@ public enum ConsoleReport {
     private static func chaos(_ result: ChaosResult) -> String {
         var text = "chaos of seed \(result.seed): \(NumberText.counted(result.events.count, "fault"))"
         if let slowest = result.events.max(by: { $0.recovery < $1.recovery }) {
-            text += ", longest way back \(NumberText.fixed(slowest.recovery, 1)) s after \(slowest.fault)"
+            text += ", slowest recovery \(NumberText.fixed(slowest.recovery, 1)) s after \(slowest.fault)"
         }
         text += "\n  " + result.counts.map { "\($0.fault) ×\($0.count)" }.joined(separator: "  ") + "\n"
         return text + unavailability(result.unavailability ?? []) + catchUp(result.events)
@@ -211,7 +211,7 @@ public enum ConsoleReport {
     private static func unavailability(_ kinds: [ChaosResult.Unavailability]) -> String {
         guard !kinds.isEmpty else { return "" }
         var table = TextTable(
-            ["fault", "of", "times", "p50", "max", "bound", "counted", "max with the fault", ""],
+            ["fault", "target", "times", "p50", "max", "bound", "counted", "max with the fault", ""],
             rightAligned: [2, 3, 4, 5, 7])
         for kind in kinds {
             table.add([
@@ -244,7 +244,7 @@ public enum ConsoleReport {
         text += "\(NumberText.fixed(result.seconds, 1)) s: \(NumberText.grouped(result.lost)) lost, "
         text +=
             "\(NumberText.grouped(result.corrupt)) corrupt, \(NumberText.grouped(result.recordsDuplicated)) duplicated"
-        text += " (\(NumberText.grouped(result.unknownFound)) of unknown outcome were there)\n"
+        text += " (\(NumberText.grouped(result.unknownFound)) writes of unknown outcome were stored)\n"
         for example in result.examples {
             text += "  ✗ \(example)\n"
         }
@@ -253,8 +253,8 @@ public enum ConsoleReport {
 
     static func caveats(_ report: RunReport) -> String {
         var text =
-            "latencies in ms; \"service\" is timed from the send in a closed loop and says nothing about waiting "
-        text += "under load\n"
+            "latencies in ms; \"service\" is timed from the send in a closed loop, "
+        text += "so it leaves out the wait under overload\n"
         if report.scenarios.contains(where: { $0.cost != nil }) { text += OperationCost.explanation + "\n" }
         if report.headline.isEmpty, report.figureVerdicts.contains(where: { $0.text.hasPrefix("±") }) {
             text += FigureVerdict.explanation + "\n"

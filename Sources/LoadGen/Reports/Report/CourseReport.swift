@@ -24,7 +24,7 @@ enum CourseReport {
             if let course = row.course {
                 var table = TextTable(columns, rightAligned: Set(columns.indices))
                 for part in course.parts { table.add(cells(part)) }
-                text += "Over time, by when the operations were due:\n" + table.lines.map { $0 + "\n" }.joined()
+                text += "Over time, by the operations' scheduled start:\n" + table.lines.map { $0 + "\n" }.joined()
             }
             text += sentences(row).map { $0.printable + "\n" }.joined()
         }
@@ -37,8 +37,9 @@ enum CourseReport {
         }
         return RunFigure(
             name: "course", title: "Rate and latency over time", drawing: CourseFigure(course).drawing,
-            caption: "A latency stands at the time when its operation was due. Where the reached rate is below the "
-                + "offered one, a queue grows." + (course.recoveries.isEmpty ? "" : " A band is the time to recover."))
+            caption: "Each latency is drawn at its operation's scheduled start. Where the reached rate is below the "
+                + "offered one, a queue grows."
+                + (course.recoveries.isEmpty ? "" : " A band shows the time to recover."))
     }
 
     /// A section of report.html; empty for a run at one rate.
@@ -71,16 +72,18 @@ enum CourseReport {
             gauge(name, help, row.course?.recoveries ?? [], by: "fall", value)
         }
         part("loadgen_course_start_seconds", "When a part of the window begins.", \.fromSeconds)
-        part("loadgen_course_offered_operations_per_second", "Rate that was due in a part.", \.offeredPerSecond)
-        part("loadgen_course_reached_operations_per_second", "Rate that was done in a part.", \.reachedPerSecond)
-        part("loadgen_course_response_p50_seconds", "Median response time of what was due in a part.", \.p50Seconds)
-        part("loadgen_course_response_p99_seconds", "p99 response time of what was due in a part.", \.p99Seconds)
+        part("loadgen_course_offered_operations_per_second", "Offered rate in a part.", \.offeredPerSecond)
+        part("loadgen_course_reached_operations_per_second", "Reached rate in a part.", \.reachedPerSecond)
+        part("loadgen_course_response_p50_seconds", "Median response time of operations due in a part.", \.p50Seconds)
+        part("loadgen_course_response_p99_seconds", "p99 response time of operations due in a part.", \.p99Seconds)
         part("loadgen_course_response_max_seconds", "Longest response time of a part.", \.maximumSeconds)
-        part("loadgen_course_waiting_operations", "Due and not ended at the end of a part.") { Double($0.waiting) }
+        part("loadgen_course_waiting_operations", "Operations still waiting at the end of a part.") {
+            Double($0.waiting)
+        }
         fall("loadgen_recovered", "1 when the latency became usual again after the rate fell.") {
             $0.seconds == nil ? 0 : 1
         }
-        fall("loadgen_recovery_seconds", "Time to recover; all the time observed if it did not.") {
+        fall("loadgen_recovery_seconds", "Time to recover; without a recovery, the whole time observed.") {
             $0.secondsAtLeast
         }
         guard let replay = row.replay else { return }

@@ -50,7 +50,8 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
 
     /// Says to readers why the targets are these numbers.
     static let originOfTargets =
-        "The targets are from the READMEs of Sentinel (skip list and ingest, on an Intel i9) and SisyphusDB."
+        "The targets come from the READMEs of two other projects, which measured on other machines:\n"
+        + "Sentinel (skip list and ingest, on an Intel i9) and SisyphusDB (writes and failover)."
 
     /// What was measured.
     public let figure: Kind
@@ -141,7 +142,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         if let p99 = figure.pacedP99Seconds, let rate = paced?.offeredPerSecond {
             figure.note = "p99 \(milliseconds(p99)) at \(NumberText.threeDigits(rate))/s"
         } else if let p99 = figure.p99Seconds {
-            figure.note = "p99 \(milliseconds(p99)) a batch"
+            figure.note = "p99 \(milliseconds(p99)) per batch"
         }
         figure.setFloor(copying: closed, copies: max(1, min(report.nodes, 3)), report)
         return figure
@@ -170,7 +171,8 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         guard let result = report.failover, result.fault == "kill", let gap = result.gaps.maximum else { return nil }
         var figure = HeadlineFigure(.failover, gap)
         figure.verdict = report.verdict(on: "failover")
-        figure.note = result.trials.count == 1 ? "gap after one kill" : "longest gap of \(result.trials.count) kills"
+        let kills = result.trials.count
+        figure.note = kills == 1 ? "write gap after one leader kill" : "longest write gap in \(kills) leader kills"
         if let wait = report.longestFailoverWaitSeconds {
             figure.longestWaitSeconds = wait
             figure.met = figure.met && wait < figure.target
@@ -178,7 +180,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         }
         if result.isCensored {
             figure.met = false
-            figure.note = "or more: writes did not come back"
+            figure.note = "or more: writes did not resume"
         }
         figure.setFloor(syncs: 2, roundTrips: 4, report)
         return figure
@@ -190,7 +192,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         let rate = memcpy * result.operationsPerSecond / result.payloadBytesPerSecond / Double(copies)
         guard rate.isFinite else { return }
         (floor, floorUnit) = (rate, .perSecond)
-        floorNote = copies == 1 ? "one copy" : "a copy to \(copies) replicas"
+        floorNote = copies == 1 ? "one memcpy" : "one memcpy for each of \(copies) replicas"
     }
 
     private mutating func setFloor(syncs: Int, roundTrips: Int, _ report: RunReport) {

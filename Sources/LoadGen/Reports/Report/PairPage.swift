@@ -7,8 +7,8 @@ public enum PairPage {
     public static func render(_ first: RunReport, _ second: RunReport) -> String {
         let runs = [first, second]
         var text =
-            "<h1>Two runs</h1>\n<p>One run of each proves no difference: what the machine did meanwhile is part of "
-        text += "every ratio. LoadGen compare measures in turn and gives verdicts.</p>\n<div class=\"figures\">\n"
+            "<h1>Two runs</h1>\n<p>One run of each can't prove a difference, because the machine's noise is part of "
+        text += "every ratio. LoadGen compare alternates runs and gives verdicts.</p>\n<div class=\"figures\">\n"
         for (name, run) in zip(["A", "B"], runs) {
             text += "<div><h2>\(name): \(Page.escaped(run.run))</h2>\(RunPage.verdict(run))"
             text += "<p>\(Page.escaped(RunPage.machine(run)))</p></div>\n"

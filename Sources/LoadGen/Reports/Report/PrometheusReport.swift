@@ -47,12 +47,12 @@ public enum PrometheusReport {
         }
         text.family("loadgen_run_info", .gauge, "Identity of the run that produced this file.")
         text.sample("loadgen_run_info", identity + facts, 1)
-        text.family("loadgen_run_valid", .gauge, "1 when every check that voids a run passed.")
+        text.family("loadgen_run_valid", .gauge, "1 when the run completed and no check made it invalid.")
         text.sample("loadgen_run_valid", identity, report.valid ? 1 : 0)
         text.family("loadgen_run_duration_seconds", .gauge, "Wall time of the whole run.")
         text.sample("loadgen_run_duration_seconds", identity, report.seconds)
         if !report.checks.isEmpty {
-            text.family("loadgen_check_passed", .gauge, "Result of one check of honesty.")
+            text.family("loadgen_check_passed", .gauge, "1 when a validity check passed.")
             for check in report.checks {
                 text.sample("loadgen_check_passed", identity + [("check", check.check)], check.passed ? 1 : 0)
             }
@@ -93,7 +93,7 @@ public enum PrometheusReport {
         }
         for row in rows {
             guard let share = row.verdict.uncertainty else { continue }
-            text.family("loadgen_figure_uncertainty_ratio", .gauge, "How far a scenario's figure may be off.")
+            text.family("loadgen_figure_uncertainty_ratio", .gauge, "Relative uncertainty of a scenario's figure.")
             text.sample("loadgen_figure_uncertainty_ratio", row.labels, share)
         }
     }
@@ -207,7 +207,7 @@ public enum PrometheusReport {
             }
         }
         gauge("loadgen_write_stage_mean_seconds", "Mean time of one write in a stage.", \.meanSeconds)
-        gauge("loadgen_write_stage_p99_bound_seconds", "99 % of the writes pass a stage within it.", \.p99BoundSeconds)
+        gauge("loadgen_write_stage_p99_bound_seconds", "Upper bound of a stage's p99.", \.p99BoundSeconds)
     }
 
     private static func bottlenecks(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
@@ -253,14 +253,14 @@ public enum PrometheusReport {
             text.family("loadgen_failover_replaced_max_seconds", .gauge, "The longest time until another node led.")
             text.sample("loadgen_failover_replaced_max_seconds", labels, longest)
         }
-        text.family("loadgen_failover_elections_total", .counter, "Terms that began in all trials.")
+        text.family("loadgen_failover_elections_total", .counter, "Raft terms that began, summed over all trials.")
         text.sample("loadgen_failover_elections_total", labels, Double(result.elections))
         text.family("loadgen_failover_gap_max_seconds", .gauge, "The worst gap of all trials.")
         text.sample("loadgen_failover_gap_max_seconds", labels, result.gaps.maximum ?? 0)
     }
 
     private static func chaos(_ result: ChaosResult, _ identity: Labels, _ text: inout PrometheusText) {
-        text.family("loadgen_chaos_faults_total", .counter, "Faults that were done to the cluster.")
+        text.family("loadgen_chaos_faults_total", .counter, "Faults injected into the cluster.")
         for (fault, count) in result.counts {
             text.sample("loadgen_chaos_faults_total", identity + [("fault", fault)], Double(count))
         }
@@ -287,7 +287,7 @@ public enum PrometheusReport {
         let counted = result.events.compactMap(\.catchUp)
         guard !counted.isEmpty else { return }
         let bytes = "loadgen_chaos_catch_up_bytes_total"
-        text.family(bytes, .counter, "Bytes to nodes that came back, and what they lacked.")
+        text.family(bytes, .counter, "Bytes sent to returning nodes, and the bytes that they lacked.")
         text.sample(bytes, identity + [("what", "sent")], Double(counted.reduce(0) { $0 + $1.sentBytes }))
         text.sample(bytes, identity + [("what", "lacked")], Double(counted.reduce(0) { $0 + $1.lackedBytes }))
     }

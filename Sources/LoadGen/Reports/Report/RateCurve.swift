@@ -85,7 +85,10 @@ extension RateCurve {
     /// Returns a table of the rates in ascending order, followed by the conclusion.
     public func text(isSearch: Bool) -> String {
         var table = TextTable(
-            ["offered/s", "done/s", "p50", "p99", "p99.9", "max ms", "backlog/s", "own lag p99", "", "p99, log scale"],
+            [
+                "offered/s", "done/s", "p50", "p99", "p99.9", "max ms", "backlog/s", "LoadGen lag p99", "",
+                "p99, log scale",
+            ],
             rightAligned: [0, 1, 2, 3, 4, 5, 6, 7])
         let answer = answer(isSearch: isSearch)
         for point in points.sorted(by: { $0.offeredPerSecond < $1.offeredPerSecond }) {
@@ -123,10 +126,10 @@ extension RateCurve {
 
     private func conclusion(isSearch: Bool) -> String {
         if let sustained {
-            return "highest rate that keeps \(objective): \(NumberText.rate(sustained.offeredPerSecond))/s"
+            return "highest rate that meets \(objective): \(NumberText.rate(sustained.offeredPerSecond))/s"
         }
-        if isSearch { return "not confirmed: the search has no rate that keeps \(objective) for long" }
-        guard let knee else { return "no rate keeps \(objective)" }
+        if isSearch { return "not confirmed: the search found no rate that meets \(objective) for long enough" }
+        guard let knee else { return "no rate meets \(objective)" }
         return "knee at \(NumberText.rate(knee.offeredPerSecond))/s: beyond it latency grows faster than throughput"
     }
 }
@@ -139,7 +142,7 @@ extension RateCurve {
         let labels = identity + [("workload", workload)]
         if sustained != nil || !isSearch {
             let name = "loadgen_rate_sustained_operations_per_second"
-            text.family(name, .gauge, "Highest offered rate that kept the objective; a sweep's knee.")
+            text.family(name, .gauge, "Highest offered rate that met the objective; for a sweep, its knee.")
             text.sample(name, labels + [("objective", objective)], (sustained ?? knee)?.offeredPerSecond ?? 0)
         }
         let steps = points.sorted { $0.offeredPerSecond < $1.offeredPerSecond }.enumerated().map {
@@ -148,8 +151,8 @@ extension RateCurve {
         guard !steps.isEmpty else { return }
         let gauges: [(name: String, help: String, value: (RatePoint) -> Double)] = [
             ("loadgen_rate_offered_operations_per_second", "Offered rate of a step.", { $0.offeredPerSecond }),
-            ("loadgen_rate_achieved_operations_per_second", "Rate that was done.", { $0.achievedPerSecond }),
-            ("loadgen_rate_step_sustained", "1 when the step kept the objective.", { $0.isSustained ? 1 : 0 }),
+            ("loadgen_rate_achieved_operations_per_second", "Reached rate of a step.", { $0.achievedPerSecond }),
+            ("loadgen_rate_step_sustained", "1 when the step met the objective.", { $0.isSustained ? 1 : 0 }),
         ]
         for gauge in gauges {
             text.family(gauge.name, .gauge, gauge.help)

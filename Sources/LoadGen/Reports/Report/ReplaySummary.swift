@@ -37,7 +37,7 @@ package struct ReplaySummary: Codable, Hashable, Sendable {
             let names = commands.map { "\($0.name) ×\(NumberText.grouped($0.count))" }
             return names.isEmpty ? [] : ["\(heading): \(names.joined(separator: ", "))."]
         }
-        let preloaded = "Keys that are read before they are written, and so are written first: "
+        let preloaded = "Keys that were preloaded, because the trace reads them before it writes them: "
         return list("Not replayed", skipped) + list("Sent as plain reads, writes or deletions", simplified)
             + (preloadedKeys > 0 ? [preloaded + NumberText.grouped(preloadedKeys) + "."] : []) + notes
     }

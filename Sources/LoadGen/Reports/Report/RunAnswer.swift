@@ -28,7 +28,7 @@ struct RunAnswer {
     var sentence: String? {
         guard !report.isSuite, let found = curve ?? failover ?? chaos ?? main.map(Self.rate) else { return nil }
         guard !report.valid else { return found }
-        return (report.isOnlyDisturbed ? "The machine disturbed these figures. " : "These figures are not valid. ")
+        return (report.isOnlyDisturbed ? "Machine noise disturbed these figures. " : "These figures are not valid. ")
             + found
     }
 
@@ -39,13 +39,13 @@ struct RunAnswer {
     private var curve: String? {
         guard let curve = report.curve, !curve.points.isEmpty else { return nil }
         guard let point = curve.answer(isSearch: report.isSearch) else {
-            return "No rate was found that keeps \(curve.objective)."
+            return "No rate was found that meets \(curve.objective)."
         }
         let rate = "\(NumberText.threeDigits(point.offeredPerSecond)) operations a second"
-        guard curve.sustained == nil else { return "The servers keep \(curve.objective) at up to \(rate)." }
+        guard curve.sustained == nil else { return "The servers meet \(curve.objective) at up to \(rate)." }
         return curve.points.contains { $0.offeredPerSecond > point.offeredPerSecond }
             ? "Offer up to \(rate): higher rates miss \(curve.objective), or add more latency than throughput."
-            : "The servers keep \(curve.objective) at \(rate), the highest rate that was tried."
+            : "The servers meet \(curve.objective) at \(rate), the highest rate that was tried."
     }
 
     private var failover: String? {
@@ -59,8 +59,9 @@ struct RunAnswer {
     private var chaos: String? {
         guard let result = report.chaos else { return nil }
         let longest = (result.unavailability ?? []).map(\.maxSeconds).max()
+        let uncounted = "not counting the time in which a fault made writes impossible"
         return "The cluster went through \(NumberText.counted(result.events.count, "fault"))."
-            + (longest.map { " The longest stop of writes that counts was \(NumberText.fixed($0, 2)) s." } ?? "")
+            + (longest.map { " Writes stopped for at most \(NumberText.fixed($0, 2)) s, \(uncounted)." } ?? "")
     }
 
     private static func rate(of result: ScenarioResult) -> String {

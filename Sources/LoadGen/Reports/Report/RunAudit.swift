@@ -26,7 +26,7 @@ public enum RunChecksums {
     static func check(folder: String) -> Check {
         func unknown(_ why: String) -> Check { Check("checksums", passed: false, detail: why, voidsRun: false) }
         guard exist(in: folder) else {
-            return unknown("there is no \(name), as in older runs and in those that did not end by themselves")
+            return unknown("there is no \(name); older runs and unfinished runs have none")
         }
         let line = ["sh", "-c", "cd \"$0\" && exec sha256sum --check --quiet \(name) 2>/dev/null", folder]
         guard let found = CommandCapture.run(line, deadlineSeconds: 60), found.status != 127 else {
@@ -56,10 +56,10 @@ public enum RunAudit {
         var checks = [
             rule("clocks", "only open loops have response times", report.scenarios.compactMap(wrongClock)),
             rule(
-                "one_window", "rates are completions by the length of the window",
+                "one_window", "each rate equals the completed operations divided by the window",
                 report.scenarios.compactMap(wrongRate)),
             rule(
-                "percentiles", "each has ten values beyond it, and all are in order",
+                "percentiles", "each percentile has ten values beyond it, and all are in order",
                 latencies.compactMap { name, latency in wrongPercentiles(latency).map { "\(name): \($0)" } }),
             rule("samples", "every stored interval can be read", wrongSamples(report)),
         ]

@@ -84,7 +84,7 @@ public enum RunFiles {
                 let code = errno
                 close(file)
                 unlink(temporary)
-                throw LabError("write", temporary, errno: code, remedy: "make room or choose another --results")
+                throw LabError("write", temporary, errno: code, remedy: "free some space, or choose another --results")
             }
             written += count
         }

@@ -34,7 +34,7 @@ extension LatencySummary {
         var all = LatencyHistogram()
         for part in parts where part.count > 0 {
             guard let text = part.histogram else {
-                throw LabError("a run without histograms, as older versions made them, can't be merged")
+                throw LabError("a run of an older version has no histograms, so it can't be merged")
             }
             let histogram = try LatencyHistogram(encoded: text)
             guard histogram.resolution == all.resolution else {
@@ -69,17 +69,17 @@ public enum RunMerge {
     public static func add(_ parts: [RunReport], to merged: inout RunReport) throws(LabError) {
         guard let first = parts.first, parts.count > 1 else { throw LabError("a merge needs two runs or more") }
         guard parts.allSatisfy({ $0.curve == nil && $0.failover == nil && $0.chaos == nil }) else {
-            throw LabError("rates that were searched and faults belong to one generator; merge runs of load alone")
+            throw LabError("runs of a search, a sweep or with faults can't be merged; merge only runs of plain load")
         }
         try checkMeetings(parts)
         if let other = parts.first(where: { $0.identity.durability != first.identity.durability }) {
             throw LabError(
                 "the runs differ in durability (\(first.identity.durability) and \(other.identity.durability)); merge "
-                    + "generators that did the same")
+                    + "only runs of the same load")
         }
         let names = Set(first.scenarios.map(\.scenario))
         guard parts.allSatisfy({ Set($0.scenarios.map(\.scenario)) == names }) else {
-            throw LabError("the runs have different scenarios; merge generators that did the same")
+            throw LabError("the runs have different scenarios; merge only runs of the same load")
         }
         for result in first.scenarios {
             let rows = parts.compactMap { part in part.scenarios.first { $0.scenario == result.scenario } }
@@ -108,11 +108,11 @@ public enum RunMerge {
         let meetings = parts.compactMap(\.meeting)
         guard let first = meetings.first else { return }
         guard meetings.count == parts.count, meetings.allSatisfy({ $0.id == first.id }) else {
-            throw LabError("these generators did not all meet each other; merge the runs of one meeting")
+            throw LabError("these generators did not all start together; merge only the runs of one --meet")
         }
         guard first.generators == parts.count else {
             throw LabError(
-                "\(first.generators) generators met as \(first.name) and these are \(parts.count) runs; name all")
+                "\(first.generators) generators used --meet \(first.name), but \(parts.count) runs are named; name all")
         }
     }
 
@@ -199,7 +199,7 @@ public enum RunMerge {
         let text = "\(NumberText.fixed(worst.share * 100, 0)) % of the time all \(parts.count) generators ran together"
         return Check(
             "generators_together", passed: worst.share >= sharedMin,
-            detail: text + (worst.scenario.isEmpty ? "" : ", at worst (\(worst.scenario))"))
+            detail: text + (worst.scenario.isEmpty ? "" : " (worst case: \(worst.scenario))"))
     }
 
     /// Compares the generators' clocks; nil unless the generators used `--meet`.

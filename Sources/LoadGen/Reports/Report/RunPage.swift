@@ -24,7 +24,7 @@ public enum RunPage {
     private static func sections(_ report: RunReport) -> String {
         let hasOtherAnswer = report.isSuite || report.failover != nil || report.curve != nil
         var text = Page.folded("Failover", failover(report), isOpen: !report.isSuite)
-        text += Page.folded("Without an answer under chaos", chaos(report), isOpen: true)
+        text += Page.folded("Unavailability during faults", chaos(report), isOpen: true)
         if let curve = report.curve, !curve.points.isEmpty {
             let chart = figures([RunFigures.curve(report)].compactMap(\.self))
             text += Page.folded("Each rate", chart + points(curve, isSearch: report.isSearch), isOpen: true)
@@ -48,16 +48,16 @@ public enum RunPage {
     private static func course(_ report: RunReport) -> String {
         let charts = RunFigures.scenarios(report)
         guard !charts.isEmpty else { return "" }
-        return "<p>Each figure is one scenario, warm-up included: operations per second, and all latencies of each "
-            + "interval (the darker, the larger its share). Orange bands: a fault was on. Orange dots: operations "
-            + "failed.</p>\n" + figures(charts)
+        return "<p>Each chart shows one scenario, warm-up included: its operations per second, and a heat map of its "
+            + "latencies (a stronger shade means more operations). Orange bands mark faults. Orange dots mark failed "
+            + "operations.</p>\n" + figures(charts)
     }
 
     private static func stages(_ report: RunReport) -> String {
         let bars = StageFigure.all(of: report.scenarios).map(\.figure)
         guard !bars.isEmpty else { return "" }
-        return "<p>A write is one key, or one batch of records. The servers time their stages. The rest of the "
-            + "client's time is in no timed stage: \(WriteStages.untimedPlaces).</p>\n" + figures(bars)
+        return "<p>A write is one key, or one batch of records. The servers time each stage of a write. The time "
+            + "in no timed stage is spent \(WriteStages.untimedPlaces).</p>\n" + figures(bars)
     }
 
     static func figures(_ figures: [RunFigure]) -> String {
@@ -98,7 +98,7 @@ public enum RunPage {
                 text += outcome(figure.met ? "met" : "missed", style, isBad: !figure.met) + "</span></p>"
             }
             if let floor = first.floorText {
-                let limit = first.figure == .failover ? "Least time" : "Upper limit"
+                let limit = first.figure == .failover ? "Shortest possible time" : "Upper limit"
                 text += "<p class=\"floor\">\(limit) on this machine:<br/>\(Page.escaped(floor))</p>"
             }
             return text + "</section>\n"
@@ -130,7 +130,7 @@ public enum RunPage {
         guard !failed.isEmpty || !notes.isEmpty else { return text + "</div>\n" }
         text += "<details><summary>What the checks found</summary>"
         for check in failed {
-            let effect = check.voidsRun ? "voids the run" : "a warning"
+            let effect = check.voidsRun ? "makes the run invalid" : "a warning"
             text += "<p>\(Page.escaped("\(check.check): \(check.detail)")) (\(effect))</p>"
         }
         return text + notes.map { "<p>\(Page.escaped($0))</p>" }.joined() + "</details></div>\n"
@@ -156,7 +156,7 @@ public enum RunPage {
         return "\(machine.cpu), \(machine.processorsText), Linux \(machine.kernel), \(machine.fileSystem) · "
             + "\(NumberText.counted(report.nodes, "node")), \(identity.topology) · disk \(identity.backend), "
             + "allocator \(identity.allocator),"
-            + " \(identity.durability), peers by \(identity.transport) · commit \(machine.shortCommit)\(change)"
+            + " \(identity.durability), peer transport \(identity.transport) · commit \(machine.shortCommit)\(change)"
     }
 
     private static func scenarios(_ report: RunReport) -> String {
@@ -200,7 +200,7 @@ public enum RunPage {
             let mark = point != answer ? "" : curve.sustained == nil ? ": the knee" : ": the highest rate"
             let result =
                 point.isSustained
-                ? outcome("kept", "better", isBad: false) + mark
+                ? outcome("met", "better", isBad: false) + mark
                 : outcome("missed", "worse", isBad: true) + ": " + Page.escaped(point.misses.joined(separator: "; "))
             let quantiles = [0.5, 0.99, 0.999, 1].map { NumberText.milliseconds(point.response.value(at: $0)) }
             return [point.offeredPerSecond, point.achievedPerSecond].map(NumberText.rate) + quantiles
@@ -225,7 +225,7 @@ public enum RunPage {
     private static func chaos(_ report: RunReport) -> String {
         guard let kinds = report.chaos?.unavailability, !kinds.isEmpty else { return "" }
         let columns = [
-            Page.Column("fault", isText: true), Page.Column("of", isText: true), Page.Column("times"),
+            Page.Column("fault", isText: true), Page.Column("target", isText: true), Page.Column("times"),
             Page.Column("p50 s", isExtra: true), Page.Column("max s"), Page.Column("bound s"),
         ]
         let rows = kinds.map { kind in
@@ -269,7 +269,7 @@ public enum RunPage {
         if let system = report.foreignSystem { facts.append(("servers", system)) }
         if let floor = report.floor {
             let times = [floor.minimumSeconds, floor.p50Seconds, floor.p99Seconds].map(NumberText.milliseconds)
-            facts.append(("4 KiB and a sync", "min \(times[0]), p50 \(times[1]), p99 \(times[2]) ms"))
+            facts.append(("4 KiB write and sync", "min \(times[0]), p50 \(times[1]), p99 \(times[2]) ms"))
         }
         for (name, text) in report.machineFloors?.facts ?? [] { facts.append((name, text)) }
         facts += report.identity.labels.map { ($0.name, $0.value) }.filter { $0.0 != "host" }
@@ -278,7 +278,7 @@ public enum RunPage {
         if !hasSeed { command += ["--seed", "\(report.seed)"] }
         let inherited = report.inheritedSettings
         if !inherited.isEmpty { command = ["env"] + inherited + command }
-        facts.append(("once more", command.map(\.shellWord).joined(separator: " ")))
+        facts.append(("to repeat", command.map(\.shellWord).joined(separator: " ")))
         let rows = facts.map { "<dt>\(Page.escaped($0.0))</dt><dd>\(Page.escaped($0.1))</dd>\n" }
         return "<dl>\n" + rows.joined() + "</dl>\n"
     }

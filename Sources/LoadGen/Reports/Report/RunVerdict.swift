@@ -44,24 +44,24 @@ struct RunVerdict {
         let all = report.figureVerdicts
         let marked = all.filter { !$0.quotable }.map(\.figure)
         guard !marked.isEmpty, marked.count < all.count else { return "don't quote these numbers" }
-        return "don't quote \(list(marked)); the other figures hold"
+        return "don't quote \(list(marked)); the other figures are valid"
     }
 
     private static func assurance(_ report: RunReport, warnings: [Check]) -> String {
         var parts: [String] = []
         if let missed = warnings.first(where: \.isFailure) { parts.append("a threshold was missed (\(missed.detail))") }
         let readBack = report.verification.map { $0.keysChecked &+ $0.recordsChecked } ?? 0
-        if readBack > 0 { parts.append("none of \(NumberText.grouped(readBack)) writes read back was lost") }
+        if readBack > 0 { parts.append("\(NumberText.grouped(readBack)) writes were read back, and none was lost") }
         if warnings.isEmpty { parts.append("all \(report.checks.count) checks passed") }
         let (figures, verdicts) = (report.measuredFigures, report.figureVerdicts)
         let leading = Set(figures.filter(\.leads).map(\.name))
         let caveats = warnings.filter { !$0.isFailure && $0.figures?.contains(where: leading.contains) != false }
         if let text = Check.caveats(of: caveats) { parts.append(text) }
         let disturbed = verdicts.filter { !$0.quotable }.map(\.figure)
-        if !disturbed.isEmpty { parts.append("don't quote \(list(disturbed)), which the machine disturbed") }
+        if !disturbed.isEmpty { parts.append("don't quote \(list(disturbed)), which machine noise disturbed") }
         for check in warnings where !check.isFailure && !caveats.contains(check) {
             let others = (check.figures ?? []).filter { !disturbed.contains($0) }
-            if !others.isEmpty { parts.append("\(check.check) warns only of \(list(others))") }
+            if !others.isEmpty { parts.append("the warning \(check.check) concerns only \(list(others))") }
         }
         if let skipped = report.unchecked {
             parts.append("not checked: " + skipped.map(\.check).joined(separator: ", "))

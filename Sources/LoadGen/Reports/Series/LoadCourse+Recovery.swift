@@ -103,9 +103,10 @@ extension LoadCourse.Recovery {
             + "\(toPerSecond > 0 ? NumberText.rate(toPerSecond) : "0")/s. "
         let goal = limitSeconds.map { "a p90 under \(NumberText.milliseconds($0)) ms" } ?? "an empty queue"
         guard let seconds else {
-            return fall + "It did not recover to \(goal) in the \(LoadCourse.text(seconds: observedSeconds)) s after."
+            return fall
+                + "The servers did not recover to \(goal) within \(LoadCourse.text(seconds: observedSeconds)) s."
         }
-        guard seconds > 0 else { return fall + "There was nothing to recover from: it had \(goal) at once." }
+        guard seconds > 0 else { return fall + "No recovery was needed: the servers had \(goal) at once." }
         return fall + "It took \(LoadCourse.text(seconds: seconds)) s to recover to \(goal)."
     }
 }

@@ -181,11 +181,11 @@ package struct LoadCourse: Codable, Hashable, Sendable {
             )
         }
         guard let worst = parts.filter(isBehind).max(by: { $0.waiting < $1.waiting }) else {
-            return (true, "what was due was done, and no queue was left")
+            return (true, "all scheduled operations completed, and no queue was left")
         }
         return (
             true,
-            "what was due was done, but late: \(NumberText.grouped(worst.waiting)) operations waited after "
+            "all scheduled operations completed, but late: \(NumberText.grouped(worst.waiting)) waited after "
                 + "\(Self.text(seconds: worst.untilSeconds)) s; \(most)"
         )
     }

@@ -47,8 +47,8 @@ extension RunSeries {
             // The share is of the median rate, so that of a collapse exceeds 1.
             let size = abs(share) < 1 ? NumberText.fixed(abs(share) * 100, 0) + " %" : "far"
             let change = size + (share < 0 ? " slower" : " faster")
-            let excuse = drifting.isEmpty && abs(share) > Self.driftShareMax ? ", which its scatter explains" : ""
-            let detail = "\(scenario) became \(change) from the beginning of its window to its end\(excuse)"
+            let excuse = drifting.isEmpty && abs(share) > Self.driftShareMax ? ", which may be chance" : ""
+            let detail = "\(scenario) became \(change) during its measurement\(excuse)"
             return Check("steady_rate", passed: drifting.isEmpty, detail: detail, voidsRun: false)
                 .concerning(drifting.map(\.scenario))
         }

@@ -40,8 +40,8 @@ public enum RunFigures {
             legend: marks.map { ($0.style, $0.name) }, rows: rows)
         return RunFigure(
             name: "latencies", title: "Latencies", drawing: figure.drawing,
-            caption: "Latency of each scenario on a logarithmic axis. Open loops count from the moment at which an "
-                + "operation was due, closed loops from the send, which says nothing about waiting under load.")
+            caption: "Latency of each scenario on a logarithmic axis. An open loop times an operation from its "
+                + "scheduled start. A closed loop times it from the send, which leaves out the wait under overload.")
     }
 
     /// Latency against throughput, of a search or a sweep.
@@ -51,8 +51,8 @@ public enum RunFigures {
             name: "curve", title: "Latency against throughput",
             drawing: CurveFigure(curve, isSearch: report.isSearch).drawing,
             caption:
-                "\(curve.workload) under \(curve.objective): response times at each rate that was offered. Hollow: "
-                + "the rate was not kept.")
+                "\(curve.workload) under \(curve.objective): response times at each offered rate. "
+                + "A hollow dot marks a rate that was not sustained.")
     }
 
     /// The writes around the longest gap of a failover; nil in runs that did not record them.
@@ -105,11 +105,12 @@ public enum RunFigures {
             "time without an answer in each trial", .linear, .duration, legend: legend, rows: rows)
         var caption =
             "\(NumberText.counted(failover.trials.count, "trial")) (\(failover.fault) of the "
-            + "leader), the fastest first: from the "
-        caption += "fault to the first answer to a write that was due after it."
+            + "leader), the fastest first. Each bar runs from the "
+        caption += "fault to the first answer to a write that was scheduled after the fault."
         if isSplit {
-            caption += " Detect: until another node found the leader gone; elect: until one led; commit: until that "
-            caption += "one had committed; client: until the answer was there. The nodes are asked every few "
+            caption += " Detect ends when another node notices that the leader is gone, elect when there is a new "
+            caption += "leader, commit when that leader has committed an entry, and client when the answer arrives. "
+            caption += "The nodes are polled every few "
             caption += "milliseconds."
         }
         return RunFigure(name: "trials", title: "Each trial", drawing: figure.drawing, caption: caption)

@@ -28,7 +28,7 @@ struct StageFigure {
         let height = Self.legendTop + Self.lineHeight * Double(stages.parts.count) - 10
         var drawing = Drawing(width: Self.width, height: height, label: "the stages of one write of \(scenario)")
         let columns: [Double] = [330, 385, Self.width]
-        for (head, place) in zip(["mean ms", "share", "99 % within"], columns) {
+        for (head, place) in zip(["mean ms", "share", "p99 at most"], columns) {
             drawing.text("", head, (place, Self.legendTop - Self.lineHeight), .end)
         }
         var left: Double = 0
@@ -71,9 +71,9 @@ struct StageFigure {
             // No line begins with a scenario's name, because scripts look for its row that way.
             table.add(["in \(figure.scenario)"] + cells + [NumberText.milliseconds(figure.stages.totalSeconds)])
         }
-        return "\nWhere one write's time goes: mean ms (and within how many ms 99 % pass the stage)\n"
+        return "\nWhere one write's time goes: mean ms of each stage (upper bound of its p99)\n"
             + table.lines.map { $0 + "\n" }.joined()
             + (names.contains(WriteStages.untimed)
-                ? "The untimed rest, outside, is \(WriteStages.untimedPlaces).\n" : "")
+                ? "\"outside\" is the time spent \(WriteStages.untimedPlaces).\n" : "")
     }
 }
