@@ -116,8 +116,8 @@ extension Suite {
     ) {
         guard let answer = rates.isSearch ? report.curve?.sustained : report.curve?.knee,
             var rows = rows[answer.offeredPerSecond]
-        else { return record.addThresholdCheck(misses: ["no rate keeps \(rates.objective)"]) }
-        rows[0].title += "; \(rates.isSearch ? "highest rate that keeps" : "knee, under") \(rates.objective)"
+        else { return record.addThresholdCheck(misses: ["no rate meets \(rates.objective)"]) }
+        rows[0].title += "; \(rates.isSearch ? "highest rate that meets" : "knee, under") \(rates.objective)"
         rows[0].cost = answer.cost
         // A released search of writes names its operation so.
         if workload.mix == KeyValueMix(update: 100) { rows[0].operation = "put" }
