@@ -14,7 +14,7 @@ extension KeyspaceReplica {
         }
     }
 
-    fileprivate func run(net steps: [TransactionStep]) throws -> KeyspaceAnswer.Outcome {
+    fileprivate func run(countingOnce steps: [TransactionStep]) throws -> KeyspaceAnswer.Outcome {
         _ = try deferrals(
             KeyValueCommand(.transaction(KeyTransaction(then: steps)), session: nil, countsValuesOnce: true))
         return try answer().outcome
@@ -91,7 +91,7 @@ extension KeyspaceReplica {
         let replica = try KeyspaceReplica()
         let edits = Array(repeating: TransactionStep.overwrite(key: [1], offset: 100_000, bytes: [1]), count: 700)
         #expect(try replica.run(edits).isRefusedAsTooLarge)
-        #expect(try !replica.run(net: edits).isRefusedAsTooLarge)
+        #expect(try !replica.run(countingOnce: edits).isRefusedAsTooLarge)
     }
 
     @Test func copiesThatLeaveNothingBehindStillCount() throws {
@@ -102,7 +102,7 @@ extension KeyspaceReplica {
         for step in [
             TransactionStep.delete(.key([1])), .copy(from: [1], to: [2], replaces: true, deletesSource: false),
         ] {
-            #expect(try replica.run(net: (0..<20).flatMap { _ in [fill, step] }).isRefusedAsTooLarge)
+            #expect(try replica.run(countingOnce: (0..<20).flatMap { _ in [fill, step] }).isRefusedAsTooLarge)
         }
     }
 }

@@ -342,7 +342,7 @@ package final class KeyDispatcher {
         if let deferral { chains.noteBreak(deferral) }
         var isApplied = false
         if let admitted {
-            if deferral == nil, !sent.mayFitNet(after: applied, store) {
+            if deferral == nil, !sent.mayFitIfCountedOnce(after: applied, store) {
                 if case .success = applied.result { isApplied = true }
                 open.answer(
                     admitted, with: sent.isKeyspace ? admitted.answer(from: applied) : KeyAnswer(applied.result))

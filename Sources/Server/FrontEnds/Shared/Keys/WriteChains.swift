@@ -127,7 +127,7 @@ struct DeferrableWrite {
     /// Whether the answer is a refusal that may be avoided by counting only the bytes that the transaction finally
     /// writes. A node does not count that way until it knows the cluster's feature level. A session would only repeat
     /// the refusal.
-    func mayFitNet(after applied: CommandAnswer, _ store: any KeyValueBatchService) -> Bool {
+    func mayFitIfCountedOnce(after applied: CommandAnswer, _ store: any KeyValueBatchService) -> Bool {
         guard kind == .keyspace, !countsValuesOnce, store.allowsChains,
             case .success(let answer) = applied.keyspaceAnswer,
             case .refused(.tooLarge) = answer.outcome
