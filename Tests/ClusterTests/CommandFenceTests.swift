@@ -111,7 +111,7 @@ import Testing
             Issue.record("\(String(describing: answer.result))")
             return
         }
-        #expect(why.contains("(not known of node3)") && why.contains("start") && why.contains("remove"), "\(why)")
+        #expect(why.contains("(older or not reached: node3)") && why.contains("start") && why.contains("remove"), "\(why)")
     }
 
     /// During an upgrade, a request for a producer ID fails at once, so the producer can continue without one.
@@ -138,7 +138,7 @@ import Testing
                 Issue.record("\(String(describing: answer.result))")
                 continue
             }
-            #expect(why.contains("(not known of node3)"), "\(why)")
+            #expect(why.contains("(older or not reached: node3)"), "\(why)")
         }
     }
 

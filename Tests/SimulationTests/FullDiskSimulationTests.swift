@@ -148,7 +148,7 @@ import Testing
         #expect(applied[0] < applied[2] * 9 / 10, "\(applied)")
         // It stops when its disk is full, or earlier if it falls behind and the snapshot does not fit.
         let refusals = run.cluster.nodes.flatMap { $0.reports.texts(of: .snapshotFailed) }
-        #expect(run.wasFirstFull || refusals.contains { $0.contains("no room") }, "\(refusals)")
+        #expect(run.wasFirstFull || refusals.contains { $0.contains("lacks free space") }, "\(refusals)")
         try run.delete(atOnce: 100) { $0 > 3 }
         run.cluster.world.run(for: 15 * Self.second)
         try run.expectRecovery()

@@ -96,7 +96,7 @@ private let second = SimulatedTime.second
         try node.fileSystem.open(file.key, .readWrite).write(bytes: file.value.map { ~$0 }, at: 0)
         cluster.world.run(for: 10 * second)
         #expect(
-            node.reports.texts(of: .damagedReplica).map { $0.contains("\(file.key); it is written anew") } == [true])
+            node.reports.texts(of: .damagedReplica).map { $0.contains("\(file.key); it is rewritten") } == [true])
         node.crash()
         node.reports.removeAll()
         try node.start()

@@ -26,8 +26,8 @@ public struct WriteSequence: Hashable, Sendable {
             ? nil
             : .invalid(
                 .sequenceForgotten,
-                "a write's sequence (\(sequence)) counts from 1 and is above what the client acknowledges "
-                    + "(\(acknowledged))"
+                "a write's sequence (\(sequence)) must be at least 1, and above the sequence that the client "
+                + "acknowledges (\(acknowledged))"
             )
     }
 }

@@ -201,7 +201,7 @@ public enum ConfigurationRefused: Error, Hashable, Sendable, CustomStringConvert
         case .joint: "the configuration is joint; leave it before the next change"
         case .notJoint: "the configuration is not joint; there is nothing to leave"
         case .noVoters: "the change would leave no voter; keep or add at least one"
-        case .unknownMembers: "the members are not known here yet; wait for the snapshot that brings them"
+        case .unknownMembers: "this node does not know the group's members yet; wait for the snapshot that brings them"
         case .recovering(let node):
             "node \(node) lost entries of its log and can't vote yet; try again when it has caught up"
         case .nodeZero: "0 is not a node id; name a member"

@@ -197,7 +197,7 @@ public final class StoreSnapshots: SnapshotStore {
             guard let manifest = SnapshotManifest(fileBytes: bytes) else {
                 throw FileIOError(
                     operation: .read, path: path, reason: .other,
-                    detail: "it is not a valid manifest; restore this node's data folder")
+                    detail: "the file is not a valid snapshot manifest; restore this node's data folder")
             }
             // A killed process may have renamed it without making the name durable.
             try fileSystem.syncDirectory(directory)

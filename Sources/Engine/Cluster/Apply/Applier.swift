@@ -235,7 +235,7 @@ final class Applier {
 
     func expireWaiters(now: UInt64) {
         for waiter in waiters.drainExpired(now: now) {
-            let why = "entry \(waiter.index) was not applied here in time; entry \(applied) is"
+            let why = "entry \(waiter.index) was not applied here in time; the last applied entry is \(applied)"
             waiter.body(.failure(.unavailable(why)))
         }
     }

@@ -25,6 +25,6 @@ extension Group {
         if place > first.index, core.term(at: place - 1) != frames.header(position - 1).term { return nil }
         let (expected, offset) = (log.offset(at: place), frames.header(position).baseOffset)
         guard offset != expected else { return nil }
-        return "entry \(place) comes with offset \(offset) instead of \(expected)"
+        return "entry \(place) begins at record offset \(offset) instead of \(expected)"
     }
 }

@@ -52,7 +52,7 @@ extension ClusterHost {
                 group.machine.replay == .everyEntry && group.core.voters == [member.id]
                 && members.current.voters.count > 1
             let retry = isOnlyCopy ? nil : context.callbacks.reopen(id, reason)
-            let remedy = id == .controller && retry == nil ? "; restart this node, which then mends it" : ""
+            let remedy = id == .controller && retry == nil ? "; restart this node, which then repairs the group" : ""
             setUnavailable(id, because: reason + remedy, retry: retry)
         }
     }
@@ -90,7 +90,7 @@ extension ClusterHost {
         groups.endOutage(of: id)
         router.parked.drain(of: id).fail(refusal)
         if let group = groups[id] {
-            groups.remove(group, refusal: refusal, unknown: "the group ended on this node: \(refusal)")
+            groups.remove(group, refusal: refusal, unknown: "the group was closed on this node: \(refusal)")
         }
         groups.whenUnused(id, done)
     }

@@ -151,8 +151,8 @@ final class DiskPressure: HostPart {
         let names = full.map { context.member($0)?.name ?? "\($0)" }.joined(separator: ", ")
         group.proposer.refuseGrowing(
             .unavailable(
-                "no majority can do without the nearly full disk of \(names); reads and deletions go on, and writes "
-                    + "once there is room"))
+                "the write needs the nearly full disk of \(names) to reach a majority; reads and deletions go on, "
+                + "and writes resume once there is room"))
     }
 
     /// Returns the voters with a nearly full disk, or nil if the other live voters are a majority.

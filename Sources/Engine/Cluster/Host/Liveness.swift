@@ -86,14 +86,14 @@ final class Liveness: HostPart {
         let voters = context.members.current.members.filter { $0.role == .voter }.map(\.member)
         context.counters.hearsMajority.store(hasQuorum, ordering: .relaxed)
         let silent = voters.filter { !isAlive($0.id) }.map(\.name)
-        let heard = "\(voters.count - silent.count) of \(voters.count) voters are heard"
+        let heard = "\(voters.count - silent.count) of \(voters.count) voters are reachable"
         if hasQuorum {
             context.diagnostics.report(.quorumFound, "a majority is back: \(heard)")
         } else {
             context.diagnostics.report(
                 .quorumLost,
-                "the majority is lost: \(heard), silent are \(silent.joined(separator: ", ")); nothing can be written "
-                    + "until more of them are up and reachable")
+                "the majority is lost: \(heard), no contact with \(silent.joined(separator: ", ")); nothing can be "
+                + "written until more of them are up and reachable")
         }
     }
 
@@ -167,7 +167,7 @@ final class Liveness: HostPart {
         let milliseconds = nanoseconds / 1_000_000
         context.diagnostics.report(
             .processPaused,
-            "this process stood still for \(milliseconds) ms: it was stopped, or its machine has too much to do")
+            "this process did not run for \(milliseconds) ms: it was suspended, or its machine is overloaded")
         stalls.notePause(until: now)
         for group in groups.all { group.pause() }
         peers.excuseAll(now: now)
@@ -224,7 +224,7 @@ final class Liveness: HostPart {
             HostCounters.add(to: context.counters.storageStalls)
             let limit = settings.storageStallLimit.value / 1_000_000
             context.diagnostics.report(
-                .storageStalled, "a write of the log has taken more than \(limit) ms; this node gives up what it leads")
+                .storageStalled, "a write of the log has taken more than \(limit) ms; this node stops leading its groups")
         }
         let since = environment.maintenanceStuckSince()
         let isMaintenanceNew = stalls.watchMaintenance(
@@ -235,7 +235,7 @@ final class Liveness: HostPart {
             context.diagnostics.report(
                 .maintenanceStalled,
                 "the store's background work has finished nothing for \(seconds) s although writes wait for it; "
-                    + "this node gives up what it leads. Look at its disk and at its threads; a restart ends the wait")
+                    + "this node stops leading its groups. Check its disk and its threads, or restart it")
         }
         // Repeat the notice before the cores forget it (`stallTicks`).
         let interval = UInt64(settings.raft.stallTicks) / 2 * settings.tickInterval

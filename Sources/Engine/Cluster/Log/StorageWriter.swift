@@ -75,7 +75,7 @@ package struct StorageWriter {
     /// Begins a turn with the requests that were queued in this order, and leaves the queue empty.
     /// - Parameter batchesGain: whether writes that don't share the journal are faster together too.
     package mutating func plan(draining queue: inout [StorageRequest], batchesGain: Bool) {
-        assert(requests.isEmpty && runs.isEmpty, "a turn begins before the last one has ended")
+        assert(requests.isEmpty && runs.isEmpty, "a cycle begins before the last one has ended")
         swap(&requests, &queue)
         self.batchesGain = batchesGain
         guard requests.count != 1 else { return runs.append(Run(place: 0, batch: 0)) }

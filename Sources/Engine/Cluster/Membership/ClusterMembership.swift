@@ -152,7 +152,7 @@ public struct ClusterMembership: Hashable, Sendable {
             if removed.contains(where: { $0.id == member.id }) {
                 return .invalid(
                     .membership,
-                    "\(member.name) was removed with this very data folder; start it again with an empty one")
+                    "\(member.name) was removed while it had this data folder; start it again with an empty one")
             }
             if self.member(member.id) != nil {
                 return .invalid(.membership, "\(member.name) hashes to another member's id; rename it")
@@ -175,7 +175,8 @@ public struct ClusterMembership: Hashable, Sendable {
             guard let position = members.firstIndex(where: { $0.member.name == name }) else { return unknown(name) }
             guard members[position].member.incarnation == incarnation else {
                 return .invalid(
-                    .membership, "\(name) is a member with another data folder; only that one may change its address")
+                    .membership, "\(name) is a member with another data folder; only the node with that folder may change its "
+                + "address")
             }
             guard (1...MembershipCommand.addressBytesMax).contains(address.utf8.count) else {
                 return .invalid(

@@ -84,9 +84,8 @@ final class FeatureFence: HostPart {
     /// The message for a refused fenced command. It names the members that are older or of unknown version.
     private func fenceReason(_ level: UInt32) -> String {
         let missing = missing(level)
-        let which = missing.isEmpty ? "" : " (not known of \(missing.joined(separator: ", ")))"
-        return "not every member is known to be of a version that can read this command, feature level "
-            + "\(level)\(which); start the members that are down, upgrade those that are older, or remove those that "
-            + "will not come back"
+        let which = missing.isEmpty ? "" : " (older or not reached: \(missing.joined(separator: ", ")))"
+        return "this command needs feature level \(level), and not every member is known to support it\(which); "
+                + "start the members that are down, upgrade those that are older, or remove those that will not come back"
     }
 }

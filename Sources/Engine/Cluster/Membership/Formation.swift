@@ -68,11 +68,9 @@ public struct FormedCluster: Hashable, Sendable {
     /// The message for a refused node, with the likely causes. It is the same for every cause and names only the
     /// caller, so that an unauthenticated caller learns nothing. The actual reason goes to the log.
     static func refusalMessage(to name: String) -> String {
-        "\(name) is not a member of cluster (whose id is told to members only): the address may be wrong; or the "
-            + "node has to be "
-            + "started with --join and added; or it comes with another data folder than the member that it was, "
-            + "wiped or "
-            + "replaced; the log of the node that answered says which"
+        "\(name) is not a member of cluster (whose id is told to members only). Either the address is wrong, or the "
+                + "node has to be started with --join and added, or it has another data folder than before (wiped or "
+                + "replaced). The log of the node that answered names the cause"
     }
 
     /// Returns the refusal to send to a caller, or nil if it is admitted. Only a removed member learns the actual
@@ -101,10 +99,9 @@ public struct FormedCluster: Hashable, Sendable {
                 + "; to add it, start it with --join"
         }
         guard known.incarnation == view.member.incarnation else {
-            return "\(name) comes with another data folder than the member \(name) of cluster \(id): it was wiped or "
-                + "replaced, and may have forgotten votes; restore its folder, or remove the member, start the "
-                + "node with --join "
-                + "and add it"
+            return "\(name) has another data folder than the member \(name) of cluster \(id): the folder was wiped or "
+                + "replaced, so the node may have forgotten votes; restore its folder, or remove the member, start "
+                + "the node with --join and add it"
         }
         return nil
     }
@@ -160,7 +157,8 @@ public struct Formation: Sendable {
                     + "name the same nodes in --peers everywhere"
             }
             if !known.contains(where: { $0.name == view.member.name }), known.count >= expected {
-                return "\(view.member.name) would be node \(known.count + 1) of \(expected)"
+                return "\(view.member.name) would be node \(known.count + 1) of \(expected); "
+                + "name the same nodes in --peers everywhere"
             }
         }
         // A peer's first message lists no members (see PeerDirectory). It must not overwrite an earlier list.

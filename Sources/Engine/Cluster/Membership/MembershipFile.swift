@@ -96,14 +96,14 @@ public struct MembershipFile: Sendable {
         if index + 1 < log.firstIndex {
             throw SegmentedLogError(
                 .incomplete,
-                "the members are known as of entry \(index), yet the log begins at \(log.firstIndex): segments of "
-                    + "it, or a "
-                    + "newer list of members, are gone", path: log.path)
+                "the group's member list is from entry \(index), but the log begins at \(log.firstIndex): log "
+                + "segments or a newer member list are missing", path: log.path)
         }
         if index > log.lastIndex {
             throw SegmentedLogError(
                 .incomplete,
-                "the members are known as of entry \(index), yet the log ends at \(log.lastIndex): its end is gone",
+                "the group's member list is from entry \(index), but the log ends at \(log.lastIndex): the end of "
+                + "the log is missing",
                 path: log.path)
         }
     }

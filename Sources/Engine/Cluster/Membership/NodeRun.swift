@@ -56,9 +56,9 @@ public struct KnownRuns: Hashable, Sendable {
         let isCopy = copies.contains { $0 == run.nonce || run.earlier.contains($0) }
         guard isCopy || newest[member.id].flatMap(run.follows) == false else { return nil }
         return
-            "\(member.name) comes with a copy of its data folder, for the folder itself was started since, or runs: a "
-            + "copy lacks votes and records that others count on; start \(member.name) from its own folder, or remove "
-            + "it and add it again with an empty one"
+            "\(member.name) runs with a copy of its data folder: the original was started after the copy was made, or "
+                + "is still running. A copy lacks votes and records that other members rely on; start \(member.name) from "
+                + "the original folder, or remove it and add it again with an empty one"
     }
 
     /// Returns the refusal for a new start of a member whose previous start is still connected.

@@ -18,7 +18,7 @@ extension Proposal {
     /// - Returns: the number of commands acknowledged as committed.
     func answer(at place: WritePlace, after applied: AppliedEntry) -> UInt64 {
         guard place.index == applied.index else {
-            answer(.failure(.unknown("the entry was skipped in a replay of the log")))
+            answer(.failure(.unknown("this node skipped the write's entry while it replayed the log")))
             return 0
         }
         guard place.term == applied.term else {

@@ -192,7 +192,7 @@ final class Proposer {
     }
 
     private static let diskIsLow: RequestError = .unavailable(
-        "the disk of the leader is nearly full; reads and deletions go on, and writes once there is room")
+        "the disk of the leader is nearly full; reads and deletions go on, and writes resume once there is room")
 
     /// Frames the batch's entries, and moves its proposals to where they wait for their answers.
     private func frame(_ batch: inout ProposalBatch, first: LogIndex, term: Term) -> FrameBatch {

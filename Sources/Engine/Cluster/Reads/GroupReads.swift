@@ -78,7 +78,8 @@ final class GroupReads {
         guard !held.isEmpty else { return }
         let expired = held.map(\.request).filter { $0.deadline <= now }
         held.removeAll { $0.request.deadline <= now }
-        let why = "this node has not yet applied all that it has shown or acknowledged; try again, or ask another node"
+        let why = "this node has not yet applied all writes that its clients may have seen; try again, or ask another "
+                + "node"
         for request in expired { request.completion(.failure(.unavailable(why))) }
     }
 
@@ -104,7 +105,8 @@ final class GroupReads {
         let isReceiving = group.snapshots?.receiver.isReceiving == true
         guard group.core.leader != nil, !isReceiving, last > 0, now - min(last, now) <= bound else {
             let limit = bound / 1_000_000
-            let why = "this node has not heard its leader within \(limit) ms; ask another node or allow more staleness"
+            let why = "this node has not been up to date with its leader in the last \(limit) ms; ask another node or "
+                + "allow more staleness"
             return request.completion(.failure(.unavailable(why)))
         }
         serveLocally(request, in: group)

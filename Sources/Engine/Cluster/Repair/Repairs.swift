@@ -188,8 +188,8 @@ final class Repairs: HostPart {
         context.diagnostics.report(
             .damagedReplica,
             hasNothingToAccept
-                ? "\(name) waits for a whole replica to lead it. Start all nodes with a replica, and read their logs. "
-                    + "If all of them say this, no whole replica is left: restore a backup"
+                ? "\(name) waits for an intact replica to lead it. Start all nodes with a replica, and read their "
+                + "logs. If all of them say this, no intact replica is left: restore a backup"
                 : "\(name) has no leader, and this replica may have lost entries that the others lack. Start all nodes "
                     + "with a replica. If it then has no leader either, those entries are gone: "
                     + context.callbacks.remedy(group.id, .acceptLoss(.log)))
@@ -217,7 +217,7 @@ final class Repairs: HostPart {
     /// What to do about a damaged leader that no follower can replace.
     func advice(forLastCopy group: Group) -> String {
         let hasHeir = group.core.hasOtherCandidate
-        return "no whole replica has all its entries: "
+        return "no intact replica has all its entries: "
             + context.callbacks.remedy(group.id, hasHeir ? .rebuild : .restore)
     }
 
@@ -263,16 +263,16 @@ final class Repairs: HostPart {
         let (lacking, name) = (self[group].lackingBytes.take() ?? 0, context.callbacks.nameOfGroup(group.id))
         switch result {
         case .failure(let failure):
-            context.diagnostics.report(.removalFailed, "\(name): its old copies can't be deleted: \(failure)")
+            context.diagnostics.report(.removalFailed, "\(name): its old, damaged copies can't be deleted: \(failure)")
         case .success(true):
             context.diagnostics.report(
-                .damagedReplica, "\(name): its old copies are deleted, to make room for the new one")
+                .damagedReplica, "\(name): its old, damaged copies are deleted to free disk space for the rebuild")
         case .success(false):
             let state = (group.machine.snapshotStore as? any ScrubbedSnapshotStore)?.stateBytes ?? 0
             let own = group.log.file.extents.reduce(state) { $0 + $1.byteCount }
             // A leader is sending a newer state, so nothing in these files is needed.
             guard lacking > 0, lacking <= own, group.core.lastIndex > 0, group.core.role != .leader else { return nil }
-            return "it needs a snapshot, and its disk has no room for that beside the old state"
+            return "it needs a snapshot, and its disk lacks free space for the snapshot beside the old state"
         }
         return nil
     }

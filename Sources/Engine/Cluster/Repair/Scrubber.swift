@@ -107,13 +107,13 @@ final class Scrubber: HostPart {
         case .success(let paths):
             for path in paths {
                 context.diagnostics.report(
-                    .damagedReplica, "\(name): the scrub has found damage in \(path); it is written anew from memory")
+                    .damagedReplica, "\(name): the scrub has found damage in \(path); it is rewritten from memory")
             }
             if paths.contains(group.log.hardStateFile.path) { groups.noteUnsealed(group) }
         case .failure(let error):
             context.diagnostics.report(
                 .logReadFailed,
-                "\(name): the scrub can't check or mend a file, and tries again in its next pass: \(error)")
+                "\(name): the scrub can't check or repair a file, and tries again in its next pass: \(error)")
         }
     }
 }

@@ -94,7 +94,7 @@ final class IncomingFiles: Sendable {
         }
         let missing = manifest.byteCount - min(manifest.byteCount, sizes.reduce(0, +))
         guard missing <= max(capacity, Self.smallBytes) else {
-            var failure = SnapshotFailure("its disk has no room for \(missing >> 20) MiB that are missing")
+            var failure = SnapshotFailure("the receiver's disk lacks free space for the remaining \(missing >> 20) MiB")
             failure.lackingBytes = missing - capacity
             throw failure
         }
@@ -227,7 +227,7 @@ final class IncomingFiles: Sendable {
         }
         guard !isClosed else {
             throw FileIOError(
-                operation: .open, path: path(number), reason: .other, detail: "another transfer has taken its place")
+                operation: .open, path: path(number), reason: .other, detail: "another snapshot transfer has replaced this one")
         }
         let caching = isDirectPossible ? caching : .buffered
         if let known, known.caching == caching { return known }

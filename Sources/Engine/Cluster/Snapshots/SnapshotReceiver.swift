@@ -186,7 +186,7 @@ struct SnapshotReceiver {
         self.incoming = nil
         leftoversSince = now
         say(
-            .finished(index: isKnown ? incoming.manifest.point.index : 0, reason: "it brings nothing new"),
+            .finished(index: isKnown ? incoming.manifest.point.index : 0, reason: "the receiver does not need this snapshot"),
             incoming.transfer, incoming.peer, into: &effects)
     }
 

@@ -34,7 +34,7 @@ struct ChainTable {
         guard let row = try store.get(Self.key) else { return }
         var reader = ByteReader(row[...])
         for slot in breaks.indices {
-            guard let number = reader.read(UInt64.self) else { throw .damagedRow("the table of chains") }
+            guard let number = reader.read(UInt64.self) else { throw .damagedRow("the row that orders pipelined writes") }
             breaks[slot] = number
             newestBreak = max(newestBreak, number)
         }

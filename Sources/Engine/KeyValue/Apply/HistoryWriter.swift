@@ -77,7 +77,7 @@ struct HistoryWriter {
     mutating func raiseOldestRevision(to revision: UInt64, state: inout KeyspaceState) {
         assert(
             state.oldestRevision < revision && revision <= state.revision,
-            "the floor rises, at most to the store's revision")
+            "the oldest revision rises, at most to the store's revision")
         state.oldestRevision = revision
         if state.historyBytes > 0 { news.add(0) }
     }

@@ -126,7 +126,7 @@ package final class KeyspaceStatus: Sendable {
             while let id = shared.endedLeases.last, over(id) == nil { shared.endedLeases.removeLast() }
             if shared.endedLeases.isEmpty {
                 assert(
-                    shared.leases.values.allSatisfy { $0.end >= next }, "no lease ends before the keeper looks for it")
+                    shared.leases.values.allSatisfy { $0.end >= next }, "no lease ends before the keeper checks it")
                 shared.nextLeaseEnd = shared.leases.values.lazy.map(\.end).min()
                 shared.endedLeases = shared.leases.values.filter { $0.isOver(at: time) }
                     .sorted { ($0.end, $0.id) > ($1.end, $1.id) }.map(\.id)
@@ -158,7 +158,7 @@ package final class KeyspaceStatus: Sendable {
 
     func update(to state: KeyspaceState, leases: [LeaseChange], sweep: SweepNews, deadlines: UInt64) {
         shared.withLock { shared in
-            assert(state.oldestRevision >= shared.state?.oldestRevision ?? 0, "an entry never lowers the floor")
+            assert(state.oldestRevision >= shared.state?.oldestRevision ?? 0, "an entry never lowers the oldest revision")
             assert(state.clusterTime >= shared.state?.clusterTime ?? 0, "the time of leases never goes back")
             shared.state = state
             shared.deadlinesWritten &+= deadlines

@@ -4,7 +4,8 @@ extension KeyspaceRefusal: CustomStringConvertible {
     package var description: String {
         switch self {
         case .compacted(let oldestRevision):
-            "the revision is no longer kept; the oldest is \(oldestRevision): read the keys again and continue from there"
+            "the revision is no longer kept; the oldest is \(oldestRevision): read the keys again and continue "
+                + "from there"
         case .futureRevision:
             "the store has not reached this revision; ask for an earlier one, or for none to get the newest"
         case .historyIsOff:

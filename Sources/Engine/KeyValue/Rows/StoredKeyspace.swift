@@ -91,7 +91,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
         guard let row = try rows.row(KeyspaceRows.deleted(bucket: KeyspaceRows.deletionBucket(of: key))) else {
             return least
         }
-        guard row.count == 8 else { throw .storage(.damagedRow("a note of deletions")) }
+        guard row.count == 8 else { throw .storage(.damagedRow("the revision of a key's last deletion")) }
         return max(least, row.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)) })
     }
 

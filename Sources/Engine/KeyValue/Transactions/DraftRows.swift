@@ -276,6 +276,6 @@ final class DraftRows: KeyspaceWriter {
     }
 
     private var tooLarge: KeyspaceError {
-        .refused(.tooLarge("the keys and the new values of one call have at most \(bytesMax) bytes; send several"))
+        .refused(.tooLarge("the keys and the new values of one call may have at most \(bytesMax) bytes; send several"))
     }
 }

@@ -94,7 +94,7 @@ struct WatchCursors: Sendable {
         guard let cursor = cursors[watcher] else { return replies.append((completion, .failure(.closed))) }
         if let end = cursor.end { return replies.append((completion, .failure(end))) }
         guard cursor.pull == nil else {
-            let why = "the watch is asked for events twice at a time; wait for the first answer"
+            let why = "an earlier request for events of this watch is still waiting; wait for its answer"
             return replies.append((completion, .failure(.refused(.invalid(why)))))
         }
         cursors[watcher]?.pull = completion

@@ -55,7 +55,8 @@ package final class WatchHub: Sendable {
         .unavailable("keyvalue is out of service on this node; resume the watch on another node"))
     private static let tooMany: WatchEnd = .refused(
         .exhausted(
-            "this node has \(WatchLimits.watchesMax) watches, or their keys have \(WatchLimits.rangeBytesMax) bytes; "
+            "this node has reached its limit of \(WatchLimits.watchesMax) watches, or of "
+                + "\(WatchLimits.rangeBytesMax) bytes for their keys; "
                 + "close some, or watch a prefix instead of many keys"))
 
     package let ring: ChangeRing

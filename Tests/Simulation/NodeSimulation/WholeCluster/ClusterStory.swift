@@ -17,8 +17,8 @@ final class ClusterStory {
         + Repair.allCases.filter { ![.damagedTail, .givenUp, .acceptedLoss, .replacement].contains($0) }.map(\.rawValue)
     private static let wordings: [(String, Repair)] = [
         ("it is rebuilt from its peers", .rebuild), ("the scrub has found", .scrubFinding),
-        ("trimmed past the damage", .trimPastDamage), ("old copies are deleted", .roomForSnapshot),
-        ("no room for that beside the old state", .roomForSnapshot), ("anew from memory", .rewrite),
+        ("trimmed past the damage", .trimPastDamage), ("damaged copies are deleted", .roomForSnapshot),
+        ("free space for the snapshot beside the old state", .roomForSnapshot), ("rewritten from memory", .rewrite),
     ]
     /// The messages of one kind and node after which only every hundredth is told.
     private static let repeatsMax: Int = 12

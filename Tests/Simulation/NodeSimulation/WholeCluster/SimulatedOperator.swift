@@ -111,7 +111,7 @@ final class SimulatedOperator {
 
     /// Reads a message in a node's log.
     func read(_ message: String, of server: SimulatedServer) throws {
-        if message.contains("no whole replica is left"), let name = message.split(separator: " ").first {
+        if message.contains("no intact replica is left"), let name = message.split(separator: " ").first {
             withoutWholeReplica[String(name), default: []].insert(server.id)
         }
         guard try !giveUpReplica(namedIn: message, at: server), message.contains("has no leader"),
