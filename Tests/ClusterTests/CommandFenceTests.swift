@@ -111,7 +111,8 @@ import Testing
             Issue.record("\(String(describing: answer.result))")
             return
         }
-        #expect(why.contains("(older or not reached: node3)") && why.contains("start") && why.contains("remove"), "\(why)")
+        #expect(
+            why.contains("(older or not reached: node3)") && why.contains("start") && why.contains("remove"), "\(why)")
     }
 
     /// During an upgrade, a request for a producer ID fails at once, so the producer can continue without one.

@@ -1,4 +1,5 @@
-// What feature level 7 adds to commands: chains that keep their order, and net sizes. Older commands apply as they did.
+// What feature level 7 adds to commands: chains that keep their order, and limits that count each value once. Older
+// commands apply as they did.
 import Storage
 import SuiteTraits
 import Testing

@@ -55,7 +55,7 @@ public final class Diagnostics: Sendable {
         case diskLow = "disk_low"
         /// The disk is so full that the node also drops such entries as a follower, unless they may use the reserve.
         case diskFull = "disk_full"
-        /// There is room on the disk again.
+        /// The disk has enough free space again.
         case diskHasRoom = "disk_has_room"
         /// The process was paused: a tick came at least two ticks late.
         case processPaused = "process_paused"
@@ -96,7 +96,7 @@ public final class Diagnostics: Sendable {
         self.handler = handler
     }
 
-    /// Counts a diagnostic and passes it on. The sentence is only made when the handler wants it.
+    /// Counts a diagnostic and passes it on. The message is only built when the handler wants it.
     public func report(_ kind: Kind, _ message: @autoclosure () -> String) {
         counter(of: kind).total.wrappingAdd(1, ordering: .relaxed)
         handler(kind, message)

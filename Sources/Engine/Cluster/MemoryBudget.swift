@@ -3,8 +3,8 @@
 //   | store | shares of the uses | common part | not counted: stacks, freed pages, sockets, page cache |
 //
 // Each use can always fill its own share, so no use can starve another, and no two can wait for each other. Beyond its
-// share, a use borrows from the common part, up to its ceiling. What can't be refused, such as a partition's state,
-// takes from the common part first.
+// share, a use borrows from the common part, up to its ceiling. Memory that can't be refused, such as a partition's
+// state, takes from the common part first.
 //
 // No use counts the records that a transaction keeps for its later steps, the state of consumer groups, a batch while
 // it is decompressed, or a result that is still on a reader's thread. Each of those has its own bound. The small
@@ -13,7 +13,7 @@ import Synchronization
 
 /// The bytes that each part of a node holds, and may hold. Any thread may use it.
 package final class MemoryBudget: Sendable {
-    /// What memory is held for. The name of a case is the label in the metrics.
+    /// The purpose for which memory is held. The name of a case is the label in the metrics.
     package enum Use: Int, CaseIterable, Sendable {
         /// Requests in the buffers of connections, and batches that wait to be proposed. When it is full, large
         /// requests are read one after another.
@@ -41,13 +41,13 @@ package final class MemoryBudget: Sendable {
         case partitions
         /// The state of each connection, call and watch.
         case connections
-        /// What a node without partitions and clients holds.
+        /// The memory of a node without partitions and clients.
         case program
 
         /// The uses that ask before they grow. The others are only counted.
         package static let limited: [Use] = allCases.filter { $0.parts.share > 0 }
 
-        /// The share and the ceiling, in 32nds of what the store leaves.
+        /// The share and the ceiling, in 32nds of the memory that remains after the store's share.
         fileprivate var parts: (share: Int, ceiling: Int) {
             switch self {
             case .requests, .writes, .log: (4, 8)
@@ -88,17 +88,18 @@ package final class MemoryBudget: Sendable {
         var newestNumber: UInt64 = 0
     }
 
-    /// So much is granted at once, whoever waits. The bounds on connections and calls limit the sum of such grants.
+    /// A request up to this size is granted at once, even if others wait. The bounds on connections and calls limit the
+    /// sum of such grants.
     package static let smallBytesMax: Int = 16 << 10
 
     /// A new budget that refuses nothing.
     package static var unlimited: MemoryBudget { MemoryBudget(totalBytes: .max) }
 
-    /// What the process may use.
+    /// The bytes that the whole process may use.
     package let totalBytes: Int
     private let commonBytes: Int
     private let accounts: [Account]
-    /// The sum of what the uses hold beyond their shares.
+    /// The total bytes that the uses hold beyond their shares.
     private let borrowed: Atomic<Int> = Atomic(0)
     private let waiting: Atomic<Int> = Atomic(0)
     private let queues: Mutex<Queues> = Mutex(Queues())
@@ -120,16 +121,16 @@ package final class MemoryBudget: Sendable {
 
     package func usedBytes(of use: Use) -> Int { accounts[use.rawValue].used.load(ordering: .relaxed) }
 
-    /// What the use may hold whatever the others hold.
+    /// The bytes that the use may always hold, however much the other uses hold.
     package func shareBytes(of use: Use) -> Int { accounts[use.rawValue].shareBytes }
 
-    /// What the use may hold while the others are within their shares.
+    /// The bytes that the use may hold while the others are within their shares.
     package func ceilingBytes(of use: Use) -> Int {
         let account = accounts[use.rawValue]
         return min(account.ceilingBytes, account.shareBytes + commonBytes)
     }
 
-    /// What the use may hold now: between its share and its ceiling.
+    /// The bytes that the use may hold now: between its share and its ceiling.
     package func limitBytes(of use: Use) -> Int {
         let account = accounts[use.rawValue]
         let own = account.borrowedBytes(at: account.used.load(ordering: .relaxed))
@@ -137,12 +138,13 @@ package final class MemoryBudget: Sendable {
         return min(account.ceilingBytes, account.shareBytes + max(0, commonBytes - others))
     }
 
-    /// What the use may still take. It is negative while the use holds too much.
+    /// The bytes that the use may still take. The number is negative while the use holds too much.
     package func availableBytes(for use: Use) -> Int { limitBytes(of: use) - usedBytes(of: use) }
 
     package func waitingCount(for use: Use) -> Int { accounts[use.rawValue].waiting.load(ordering: .relaxed) }
 
-    /// Counts bytes that are in memory already, or that have left it. A ``MemoryGrant`` can't forget the second.
+    /// Counts bytes that are already allocated, or subtracts freed ones. A ``MemoryGrant`` subtracts them
+    /// automatically.
     ///
     /// Bytes that return may be granted to waiters inside this call.
     package func change(_ use: Use, by bytes: Int) {
@@ -160,8 +162,9 @@ package final class MemoryBudget: Sendable {
 
     // MARK: Granting
 
-    /// Whether the use has room for so many bytes, and nobody waits for it. Small amounts always fit. So does any
-    /// amount while the use holds less than half of its share, because the largest request must be served in the end.
+    /// Whether the use has capacity for `bytes`, and nobody is waiting for that use. Small amounts always fit. So does
+    /// any amount while the use holds less than half of its share, because the largest request must be served in the
+    /// end.
     package func admits(_ bytes: Int, for use: Use) -> Bool {
         bytes <= Self.smallBytesMax || waitingCount(for: use) == 0 && fits(bytes, for: use)
     }

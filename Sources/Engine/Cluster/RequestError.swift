@@ -9,7 +9,7 @@ public enum RequestError: Error, Hashable, Sendable {
     case unavailable(String)
     /// The request was handed to the log and its fate is not known: it may still be applied.
     case unknown(String)
-    /// The request itself is wrong; the sentence says what and how to mend it.
+    /// The request itself is wrong; the message says what is wrong and how to correct it.
     case invalid(Invalid, String)
     /// The node's storage failed.
     case storage(String)

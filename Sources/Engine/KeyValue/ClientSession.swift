@@ -27,7 +27,7 @@ public struct WriteSequence: Hashable, Sendable {
             : .invalid(
                 .sequenceForgotten,
                 "a write's sequence (\(sequence)) must be at least 1, and above the sequence that the client "
-                + "acknowledges (\(acknowledged))"
+                    + "acknowledges (\(acknowledged))"
             )
     }
 }
@@ -135,8 +135,8 @@ struct ClientSession: Hashable {
 
     private var rowBytes: UInt64 { answers.reduce(0) { $1.outcome == .inRow ? $0 &+ $1.value : $0 } }
 
-    /// `u64 client | u64 last index | u64 last time | u64 floor | {u64 sequence, u8 outcome, u64 value}*`, little
-    /// endian.
+    /// `u64 client | u64 last index | u64 last time | u64 forgotten through | {u64 sequence, u8 outcome, u64 value}*`,
+    /// little endian.
     var encoded: [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(32 + answers.count * 17)

@@ -47,12 +47,12 @@ struct KeyValueCommand {
         }
     }
 
-    /// Whether it begins or ends a reservation, and so needs a proposal of its own.
+    /// Whether the command begins or ends a reservation, and so needs a proposal of its own.
     var isReserving: Bool {
         if case .request(.transaction(let transaction)) = action { transaction.reservation != nil } else { false }
     }
 
-    /// One for each operation of a write without a session, else one.
+    /// The number of answers: one for each operation of a write without a session, and otherwise one.
     var answerCount: Int {
         switch action {
         case .write(let batch), .expiringWrite(let batch, _): session == nil ? max(1, batch.count) : 1
@@ -76,7 +76,7 @@ struct KeyValueCommand {
 }
 
 extension KeyValueLimits {
-    /// What is wrong with a plain write, if anything.
+    /// The validation error of a plain write, if any.
     static func check(_ batch: WriteBatch) -> RequestError? {
         for write in batch {
             guard write.kind != .deleteRange else {
@@ -89,7 +89,7 @@ extension KeyValueLimits {
 }
 
 enum CommandList {
-    /// What the leader writes into a list.
+    /// The fields that the leader writes into a list when it proposes it.
     struct Stamp: Hashable {
         /// Milliseconds of the cluster's clock.
         var time: UInt64
@@ -97,7 +97,7 @@ enum CommandList {
         var keyspace: KeyspaceStamp?
     }
 
-    /// What a list of the second form adds.
+    /// The further fields in the stamp of a list of the second form.
     struct KeyspaceStamp: Hashable {
         var unixMilliseconds: Int64
         /// The marker of records, if the store begins to keep revisions with this list.
@@ -162,7 +162,7 @@ enum CommandList {
         return (count, Stamp(time: time, keyspace: KeyspaceStamp(unixMilliseconds: now, marker: marker)))
     }
 
-    /// Appends what every command begins with, and returns where it begins. Its length is left open.
+    /// Appends a command's header, and returns the position at which the command begins. The length is filled in later.
     private static func begin(
         _ kind: Kind, session: WriteSequence?, chain: ChainID?, countsValuesOnce: Bool, in bytes: inout [UInt8]
     ) -> Int {

@@ -6,11 +6,11 @@ import Cluster
 import Storage
 
 struct CommandRun {
-    /// What executing a command gave.
+    /// The result of executing a command.
     private enum Executed {
         case number(KeptAnswer)
         case answer(revision: UInt64, bytes: [UInt8])
-        /// The entry had no room for it. It changed nothing, and its session does not keep that.
+        /// The entry had no capacity for the command. Nothing changed, and the session does not store this result.
         case crowdedOut
     }
 
@@ -21,7 +21,7 @@ struct CommandRun {
     private let index: UInt64
     private let time: UInt64
     private let slotsBefore: Int
-    /// One for each operation of a write without a session, one for every other command.
+    /// One answer for each operation of a write without a session, and one for every other command.
     private(set) var answers: [Result<UInt64, RequestError>] = []
     /// The bytes of the answers, up to the last one that has any.
     private(set) var answerBytes: [[UInt8]] = []

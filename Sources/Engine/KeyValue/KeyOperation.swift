@@ -1,4 +1,5 @@
-// What front ends ask of the keys. Neither type says how a write stands in the log; ``KeyValueWrites`` decides that.
+// The requests of front ends to the key-value store. Neither type says how a write is encoded in the log;
+// ``KeyValueWrites`` decides that.
 
 /// Anything that a client can ask of the key-value store.
 package enum KeyOperation: Sendable {
@@ -21,7 +22,7 @@ package enum KeyOperation: Sendable {
         }
     }
 
-    /// Whether it has to go through the log.
+    /// Whether the operation has to go through the log.
     package var canWrite: Bool {
         switch self {
         case .get: false

@@ -18,7 +18,7 @@ public final class KeyValueMachine: StateMachine {
     private(set) public var answers: [Result<UInt64, RequestError>] = []
     /// The bytes of those results, by position. It ends with the last result that has bytes.
     private(set) public var answerBytes: [[UInt8]] = []
-    /// What other threads may know of the keys without reading the store.
+    /// A summary of the keys, which other threads can use without reading the store.
     package let status: KeyspaceStatus
     /// The newest changes, for watches.
     package let changes: ChangeRing

@@ -72,7 +72,7 @@ package struct WriteRun: Sendable {
     }
 }
 
-/// What all commands of a run have in common.
+/// The properties that all commands of a run share.
 struct CommandTraits: Equatable {
     let addsData: Bool
     /// The command needs a proposal of its own.
@@ -82,7 +82,7 @@ struct CommandTraits: Equatable {
 /// A write as its run has proposed it. It can join another run without being decoded.
 package struct EncodedWrite {
     let bytes: [UInt8]
-    /// That of its whole run, which the cluster has accepted.
+    /// The feature level of the write's whole run, which the cluster has accepted.
     let requiredLevel: UInt32
     fileprivate let traits: CommandTraits
 
@@ -142,7 +142,8 @@ package struct KeyValueWrites {
     /// deferred, and any write in a chain, is answered by ``RunAnswer/each(_:)``.
     /// - Parameters:
     ///   - chain: keeps a connection's writes in order: once one is deferred, the later ones are too (decision 21).
-    ///   - countsValuesOnce: see ``KeyValueCommand/countsValuesOnce``. Like `chain`, it needs ``KeyValueBatchService/allowsChains``.
+    ///   - countsValuesOnce: see ``KeyValueCommand/countsValuesOnce``. Like `chain`, it needs
+    ///     ``KeyValueBatchService/allowsChains``.
     package mutating func append(
         _ operation: KeyOperation, in chain: ChainID? = nil, countsValuesOnce: Bool = false
     ) throws(RequestError) {

@@ -50,7 +50,7 @@ extension ReplicatedKeyValue {
         guard let store = readable, case .transaction = request, request.byteCount <= Self.fewKeysBytesMax else {
             return nil
         }
-        // The rows are read one by one. They are of one moment if no entry was applied meanwhile.
+        // The rows are read one by one. They are a consistent view if no entry was applied meanwhile.
         let sequence = store.lastSequence
         guard let keys = try? StoredKeyspace(rows: RowsInMemory(store: store)),
             case .answered(let answer)? = try? evaluate(request, on: keys, now: wallClock()),
@@ -200,8 +200,8 @@ extension ReplicatedKeyValue {
         completion(.failure(.tooManyReads))
     }
 
-    /// Has an entry look at some keys, which deletes those that have expired by the leader's clock. Calls `body` with
-    /// that time, once this node has applied the entry.
+    /// Proposes a read of some keys. Applying it deletes the keys that have expired by the leader's clock. Calls `body`
+    /// with that time, once this node has applied the entry.
     private func delete<Value>(
         expired rows: [[UInt8]], orFail fail: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ body: @escaping @Sendable (Int64) -> Void

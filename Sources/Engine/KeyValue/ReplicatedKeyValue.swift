@@ -284,7 +284,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
 }
 
 extension KeyspaceAnswer {
-    /// What a transaction found that reads one key.
+    /// The value that a transaction with a read of one key has found.
     fileprivate var onlyValue: Result<[UInt8]?, RequestError> {
         if case .transaction(_, let results) = outcome, case .range(let page)? = results.first {
             return .success(page.records.first?.value)
@@ -343,7 +343,7 @@ extension KeyValueLimits {
         }
     }
 
-    /// What is wrong with the keys of a deletion, if anything.
+    /// The validation error for the keys of a deletion, if any.
     static func check(deleting keys: [[UInt8]]) -> RequestError? {
         guard (1...keysPerDeleteMax).contains(keys.count) else {
             return .invalid(

@@ -1,4 +1,4 @@
-// What can be wrong with a request to the key-value store.
+// The kinds of invalid requests to the key-value store.
 public import Cluster
 
 extension RequestError.Invalid {

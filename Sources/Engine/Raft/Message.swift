@@ -1,4 +1,4 @@
-// What members of one group say to each other. One flat struct as in etcd-io/raft: a message is a value that can be
+// The messages between the members of one group. One flat struct as in etcd-io/raft: a message is a value that can be
 // compared, hashed, stored by the simulator and encoded by any transport. Fields not named for a kind are zero.
 
 /// A message between two members of one group.

@@ -74,13 +74,13 @@ package struct Progress: Hashable, Sendable {
     var awaitsEntries = false
     /// The host's bound on the bytes in flight; see `RaftCore.allow(_:toFollower:)`.
     var allowedBytes: Int = .max
-    /// Heard from since the last quorum check.
+    /// Whether the leader has had contact with the member since the last quorum check.
     package var recentActive = false
     /// The commit index that the member will know once everything sent has arrived.
     var sentCommit: LogIndex = 0
     /// Newest read round that the member echoed in this term.
     var readAck: UInt64 = 0
-    /// Its answer to this node's current (pre-)candidacy.
+    /// The member's answer to this node's current (pre-)candidacy.
     var answer = VoteAnswer.none
     package var window = InflightWindow()
     /// Number of the member's newest recovery (``Recovery/number``), 0 for none.
@@ -160,7 +160,7 @@ package struct Progress: Hashable, Sendable {
         if state != .snapshot { become(.probe, next: Swift.max(1, Swift.min(next, target + 1))) }
     }
 
-    /// The member has not heard ``recoveryTarget``: another append will tell it.
+    /// Prepares another append, because the member has not learned ``recoveryTarget``.
     /// - Parameter index: the probe names no earlier entry.
     mutating func askAgain(after index: LogIndex) {
         guard state != .snapshot else { return }
@@ -222,10 +222,10 @@ package struct Progress: Hashable, Sendable {
         window.isFull(messagesMax: settings.inflightMessagesMax, bytesMax: settings.inflightBytesMax)
     }
 
-    /// What the host still allows. It is not positive while the host holds entries back.
+    /// The bytes that the host still allows. The number is not positive while the host holds entries back.
     var openBytes: Int { allowedBytes - window.bytes }
 
-    /// An empty append would let the member commit more.
+    /// Whether an empty append would let the member commit more.
     func canBumpCommit(_ commit: LogIndex) -> Bool {
         Swift.min(commit, next - 1) > sentCommit
     }

@@ -13,7 +13,7 @@ extension RaftCore {
         package let awaitsEntries: Bool
     }
 
-    /// So many bytes may always be in flight to a member, so that small writes never wait for those of other groups.
+    /// This many bytes may always be in flight to a member, so that small writes never wait for those of other groups.
     static let unheldBytesMax: Int = 16 * 1024
 
     /// The number of members that this one sends entries to. They are numbered from 0, ascending by id.

@@ -8,8 +8,8 @@
 // with the log in place of the state.
 //
 // A member that knows where its lost log ended still votes, as if it had that log: only for a candidate whose log is
-// at least as up to date. One whole replica can then lead a majority of damaged ones (Alagappan et al., "Protocol-Aware
-// Recovery for Consensus-Based Storage", FAST 2018).
+// at least as up to date. One intact replica can then lead a majority of damaged ones (Alagappan et al.,
+// "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018).
 
 /// The state of one recovery, which begins at startup or when the member detects the loss.
 struct Recovery: Hashable, Sendable {
@@ -46,7 +46,7 @@ extension RaftCore {
     /// Whether this member lost log entries and may not vote until a leader has restored them.
     ///
     /// A sole voter never recovers by itself. A leaderless group in which a majority is recovering does so only if
-    /// they know where their logs ended, and a whole member has all of that.
+    /// they know where their logs ended, and an intact member has all those entries.
     public var isRecovering: Bool { recovery != nil }
 
     /// Tells a recovering member the last entry that its log had before the loss, or a later one.

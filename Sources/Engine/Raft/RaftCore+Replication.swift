@@ -9,7 +9,7 @@ extension RaftCore {
         for slot in progress.indices where progress[slot].id != id { replicate(to: slot, reader, &ready) }
     }
 
-    /// Sends all that may be sent now: entries while the window has room, else the commit index if that is news and
+    /// Sends all that may be sent now: entries while the window has capacity, else the commit index if that is news and
     /// ``Settings/announcesCommits`` says so.
     mutating func replicate<Log: LogReader>(to slot: Int, _ reader: borrowing Log, _ ready: inout Ready) {
         var hasSent = false
@@ -272,8 +272,8 @@ extension RaftCore {
     }
 
     /// Whether the next commit can do without a member: this leader and the voters that come before the member are a
-    /// majority, and none of them is behind it. Voters count upwards from the leader's id and wrap around, so that the
-    /// leaders of different nodes do without different members.
+    /// majority, and none of them is behind it. Voters count upwards from the leader's id and wrap around, so that
+    /// leaders on different nodes treat different members as spare.
     package func isSpare(_ member: NodeID) -> Bool {
         guard role == .leader, transferTarget == nil, configurationEntries.isEmpty, !configuration.isJoint,
             let spare = slot(of: member), isFollowing(spare)

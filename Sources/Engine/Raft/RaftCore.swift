@@ -194,7 +194,7 @@ public struct RaftCore: Hashable, Sendable {
     var stallTicksLeft = 0
     /// Campaigns since a leader was last known.
     var campaigns = 0
-    /// Ticks since a leader was heard, or since the start (see `isPromised`).
+    /// Ticks since the last contact with a leader, or since the start (see `isPromised`).
     var promiseElapsed = 0
     /// An order to campaign that came before a committed change of the members was applied.
     var heldOrder: Message?
@@ -279,7 +279,8 @@ public struct RaftCore: Hashable, Sendable {
     public var softState: SoftState { SoftState(role: role, leader: leader) }
     /// Whether this member is a voter, in either half of a joint configuration.
     public var isVoter: Bool { quorum.contains(id) }
-    /// It may become leader: a voter, whose disk works and whose configuration is the newest committed one.
+    /// Whether this member may campaign: it is a voter, its disk works, and its configuration is the newest committed
+    /// one.
     var mayCampaign: Bool {
         guard isVoter || Mutant.isOn(.learnerCampaigns), stallTicksLeft == 0, !isRecovering else { return false }
         return !hasUnappliedChange || Mutant.isOn(.campaignBeforeApply)

@@ -1,7 +1,7 @@
-// What the core asks of its host, collected over one or more steps and drained by the host. The order contract: the
-// snapshot is installed, the log cut, entries and hard state are made durable, then `afterDurable` may leave;
-// everything in `messages` may leave at once. Storage work must be carried out in the order in which it was drained,
-// and `afterDurable` waits for all work drained before it too, even when its own drain had none.
+// The work that the core asks of its host, collected over one or more steps and drained by the host. The order
+// contract: the snapshot is installed, the log cut, entries and hard state are made durable, then `afterDurable` may
+// leave; everything in `messages` may leave at once. Storage work must be carried out in the order in which it was
+// drained, and `afterDurable` waits for all work drained before it too, even when its own drain had none.
 
 /// The core's output for the host to carry out. Reused between turns: `removeAll` keeps the capacity.
 public struct Ready: Sendable {

@@ -16,7 +16,7 @@ final class Applier {
     private(set) var committed: LogIndex
     /// Whether a worker has the state machine. The host must not apply anything meanwhile; see ``ApplyTask``.
     private(set) var isWorking: Bool = false
-    /// Whether committed entries wait until the store has caught up with its background work. Each tick looks again.
+    /// Whether committed entries wait until the store has caught up with its background work. Each tick checks again.
     private(set) var waitsForStore: Bool = false
     private var isFetching: Bool = false
     private var waiters: ApplyWaiters = ApplyWaiters()
@@ -37,7 +37,7 @@ final class Applier {
 
     func commit(through index: LogIndex) { committed = max(committed, index) }
 
-    /// Applies what is committed. Returns true when there is more to do at once.
+    /// Applies committed entries. Returns true if more entries can be applied at once.
     func applyCommitted(in group: Group) throws(StateMachineFailure) -> Bool {
         // Apply only locally durable entries. The store may persist its applied index, and after a crash the log must
         // not end before that index.
@@ -77,8 +77,8 @@ final class Applier {
 
     /// Whether commands must stay in the log, because the store would keep them all in memory.
     ///
-    /// A leader's own entries never wait, because it stops proposing instead. Nor do any while the disk is nearly full:
-    /// the store may then be unable to flush until a deletion is applied.
+    /// A leader's own entries never wait, because it stops proposing instead. No entry waits while the disk is nearly
+    /// full: the store may then be unable to flush until a deletion is applied.
     private func isStoreBehind(in group: Group) -> Bool {
         if group.core.role == .leader, group.ask({ $0.term(at: applied + 1) == $0.term }) { return false }
         return machine.needsBackpressure && !context.isDiskLow

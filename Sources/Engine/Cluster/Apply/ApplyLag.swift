@@ -11,14 +11,14 @@ struct ApplyLag {
     /// From this lag on, in nanoseconds, a follower of the keys fails `/health`, and a follower of a partition sends
     /// consumers to the leader. A log write that lasts this long fails `/health` too.
     static let unfitToServe: UInt64 = 3_000_000_000
-    /// With one sample for each heartbeat, these cover more than `unfitToServe`.
+    /// The most samples kept. With one sample for each heartbeat, they cover more than `unfitToServe`.
     private static let samplesMax: Int = 128
 
     /// The commit index in the leader's last message.
     private var leaderCommit: LogIndex = 0
     /// Commit indexes that are not applied yet, oldest first, each with the time at which it was known.
     private var samples: [(commit: LogIndex, time: UInt64)] = []
-    /// As of the last sample.
+    /// The lag at the time of the last sample.
     private(set) var nanoseconds: UInt64 = 0
 
     var isEmpty: Bool { samples.isEmpty }

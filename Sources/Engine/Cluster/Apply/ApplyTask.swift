@@ -18,7 +18,8 @@ public struct ApplyTask: @unchecked Sendable {
     /// Applies the entries. Blocks; call it on a thread that may.
     public func perform() -> ApplyOutcome {
         var outcome = ApplyOutcome(group: group)
-        // Once the store falls behind, the host decides whether the rest may wait. If it was behind, they may not.
+        // If the store falls behind during the task, stop: the host decides whether the other entries may wait. If the
+        // store was behind at the start, the host has already decided that they may not.
         let wasBehind = machine.needsBackpressure
         do throws(StateMachineFailure) {
             for entry in entries {

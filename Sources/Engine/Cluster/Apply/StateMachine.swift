@@ -84,8 +84,8 @@ public protocol StateMachine: AnyObject {
 
     /// Decides whether the leader proposes a command, which may already be in the log.
     ///
-    /// The host calls this in log order. `place` is the command's position if the answer is ``Admission/propose``. Of
-    /// a machine that joins commands, only its term is right.
+    /// The host calls this in log order. `place` is the command's position if the answer is ``Admission/propose``. If
+    /// the machine joins commands, only the term of `place` is reliable.
     func admit(_ payload: [UInt8], at place: LogPlace) -> Admission
 
     /// Forgets the commands admitted at `index` or later, because they were not proposed after all.

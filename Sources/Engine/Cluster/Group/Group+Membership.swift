@@ -11,7 +11,8 @@ extension Group {
         }
         // A group that was restored, or taken over by a survivor, still has changes of its old members in its log.
         guard index > members.history.base.index else { return }
-        // Its later replicas have those too. The core must hear of each, and gets one that changes nothing.
+        // Replicas that are added later receive those old changes too. The core must be told of every change, so it
+        // gets an empty change in place of an outdated one.
         let isOutdated = members.history.membership(asOf: index - 1).outdates(change)
         members.apply(change, at: index)
         step(.configurationApplied(isOutdated ? ConfigurationChange([]) : change.change))

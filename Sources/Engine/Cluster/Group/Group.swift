@@ -10,7 +10,7 @@ import SegmentedLog
 final class Group {
     let id: GroupID
     let context: HostContext
-    /// The context's. Each use through the context would retain them.
+    /// Copies of the context's references. Reaching these objects through the context would retain them each time.
     private let schedule: GroupSchedule
     let outbox: Outbox
     /// The schedule's state for this group. It is stored here so that a tick needs no lookup.
@@ -35,7 +35,8 @@ final class Group {
     private(set) var ledSince: UInt64 = 0
     /// What is wrong with the replica's files, while it waits to be rebuilt.
     private(set) var damage: String?
-    /// When the leader last said that it can spare this replica; 0 if it has said otherwise since.
+    /// When the leader last said that the other voters can commit without this replica; 0 if it has said otherwise
+    /// since.
     private(set) var sparedAt: UInt64 = 0
     /// Whether the log was written since the last ``sweep()``; nil if there is nothing to give back.
     private(set) var isWrittenSinceSweep: Bool?
@@ -135,7 +136,7 @@ final class Group {
     /// Takes the output by address, because reading the property would copy all its arrays.
     private static func hasOnlyMessages(_ ready: inout Ready) -> Bool { ready.hasOnlyMessages }
 
-    /// Asks the core by address, for the same reason.
+    /// Lends the core to `question` by address, because reading the property would copy all its arrays.
     func ask<Answer>(_ question: (inout RaftCore) -> Answer) -> Answer { question(&core) }
 
     // MARK: time

@@ -1,5 +1,5 @@
 // Loops for the arrays that every turn uses. They neither allocate nor copy an element. A reused array keeps no element
-// alive, and gives back the space that a burst has made it take.
+// alive, and frees the capacity that it gained in a burst.
 
 extension Array {
     /// Whether the array is small enough to keep its space between uses.

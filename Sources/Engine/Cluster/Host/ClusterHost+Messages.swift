@@ -60,7 +60,8 @@ extension ClusterHost {
         }
         if disks.lacksSpace(for: append, frames, of: group) { return false }
         guard let frames, let problem = group.contradiction(in: frames, of: append) else { return true }
-        diagnostics.report(.undecodableBatch, "an append from \(append.from) to group \(group.id) is dropped: \(problem)")
+        diagnostics.report(
+            .undecodableBatch, "an append from \(append.from) to group \(group.id) is dropped: \(problem)")
         return false
     }
 

@@ -16,7 +16,7 @@ extension ClusterHost {
     /// - Parameters:
     ///   - id: the group.
     ///   - name: the group's display name; nil keeps the previous or default name.
-    ///   - reason: one sentence that says what happened and what to do.
+    ///   - reason: a message that says what happened and what to do.
     ///   - retry: called later on the host's thread; nil means no retry. It opens the group on another thread, then
     ///     calls ``addGroup(_:log:hardStateFile:hardState:history:machine:durability:)`` or this method.
     public func setUnavailable(
@@ -58,7 +58,7 @@ extension ClusterHost {
     }
 
     /// Handles damage that a reader found in the log of a group that can otherwise continue. The replica serves the
-    /// readable part until it is mended. Call it on the host's thread.
+    /// readable part until it is repaired. Call it on the host's thread.
     public func noteDamage(of id: GroupID, _ reason: String) { noteDamage(of: id, in: .log, reason) }
 
     package func noteDamage(of id: GroupID, in part: ReplicaPart, _ reason: String) {

@@ -167,7 +167,7 @@ extension ClusterHost {
             let contact = liveness.provenContact(with: group.core.leader)
             return group.reads.serve(request, stalenessBound: bound, nodeContact: contact, in: group)
         }
-        // Neither replica would get to the read before its time is over.
+        // A follower that drops entries, or lags by more than the timeout, could not serve the read in time.
         if disks.lacksEntries(group) || group.lag.nanoseconds > settings.requestTimeout && group.core.role != .leader {
             return request.completion(.failure(.notLeader(leader: member(group.core.leader)?.memberAddress)))
         }
@@ -221,7 +221,7 @@ extension ClusterHost {
         groups.tickSnapshots()
         for (id, reason) in repairs.tick() { rebuild(id, because: reason) }
         scrubber.tick()
-        // The turn publishes the others.
+        // The status of dirty groups is published at the end of the turn.
         for group in sweeper.tick() where !group.slot.isDirty { _ = group.publish(observer) }
         router.expireForwarded()
         router.parked.retry()

@@ -57,7 +57,7 @@ public final class ClusterHost: HostPart {
     private var seed: UInt64
 
     let context: HostContext
-    // These are the context's. A call through two objects retains the second, and every turn calls them.
+    // Copies of the context's references. Every turn uses them, and a call through the context would retain them.
     let schedule: GroupSchedule
     let outbox: Outbox
     let windows: SendWindows
@@ -158,13 +158,13 @@ public final class ClusterHost: HostPart {
     /// Calls `observer` with each peer that is lost from now on.
     package func observeLosses(_ observer: @escaping (NodeID) -> Void) { context.callbacks.lossObserver = observer }
 
-    /// Sets the words that tell the operator how to go on without a replica's damaged files.
+    /// Sets the text that tells the operator how to continue without a replica's damaged files.
     package func nameRemedies(by remedy: @escaping (GroupID, Remedy) -> String) {
         context.callbacks.remedy = remedy
     }
 
-    /// Sets what mends the files that belong to no group, and returns their paths. Each pass of the scrub calls it, on
-    /// a thread that may block.
+    /// Sets the closure that repairs the files which belong to no group. It returns the paths that it has repaired.
+    /// Each pass of the scrub calls it, on a thread that may block.
     package func mendNodeFiles(by mend: @escaping @Sendable () throws -> [String]) {
         context.callbacks.mendNodeFiles = mend
     }

@@ -3,7 +3,7 @@
 package import FileIO
 import Synchronization
 
-/// What the last check of the disk allows. Any thread may use it.
+/// The bytes that the logs may write until the next check of the disk. Any thread may use it.
 package final class DiskBudget: Sendable {
     /// Negative if the last commands took more than was left.
     private let grantedBytes: Atomic<Int64> = Atomic(.max)
@@ -15,7 +15,7 @@ package final class DiskBudget: Sendable {
     /// A check grants a third of the free space above half of the reserve. A command is stored twice, in the log and in
     /// a store, and the last third is for commands that are in flight during a check.
     private static let copies: UInt64 = 3
-    /// The least grant, as a part of the reserve.
+    /// The smallest grant is the reserve divided by this number.
     private static let leastPart: UInt64 = 1024
     /// A command that exceeds the grant delays the next one by at most this many checks.
     private static let debtChecksMax: Int64 = 8
@@ -38,7 +38,7 @@ package final class DiskBudget: Sendable {
         Int64(space.freeBytes(beyond: space.reserveBytes / 2) / copies)
     }
 
-    /// Commands wait while this is not positive.
+    /// The bytes that are left of the grant. Commands wait while this is not positive.
     var remainingBytes: Int { Int(grantedBytes.load(ordering: .relaxed)) }
 
     func spend(_ bytes: Int) { grantedBytes.wrappingSubtract(Int64(bytes), ordering: .relaxed) }

@@ -7,12 +7,12 @@ import SegmentedLog
 import Synchronization
 
 final class DiskPressure: HostPart {
-    /// Entries that were dropped because the disk has no room for them.
+    /// Entries that were dropped because the disk lacks free space for them.
     private struct RefusedAppend {
         var term: Term
         /// The disk space that the entries need.
         var byteCount: UInt64
-        /// The size of the first one, if that alone may be too large.
+        /// The size of the first entry, if that entry alone may be too large.
         var entryBytes: Int
     }
 
@@ -89,7 +89,7 @@ final class DiskPressure: HostPart {
     func receiveGrantedPart(of append: Message, _ frames: FrameBatch, in group: Group) {
         guard append.index <= group.core.lastIndex else { return group.step(.receive(append), frames: frames) }
         var (append, frames, granted) = (append, frames, group.grantedBytes)
-        // A full node has judged the whole append by its reserve.
+        // A node with a full disk has already checked the whole append against its reserve.
         if !isFull(for: group) {
             append.entries = Array(
                 append.entries.prefix { entry in
@@ -152,7 +152,7 @@ final class DiskPressure: HostPart {
         group.proposer.refuseGrowing(
             .unavailable(
                 "the write needs the nearly full disk of \(names) to reach a majority; reads and deletions go on, "
-                + "and writes resume once there is room"))
+                    + "and writes resume once there is room"))
     }
 
     /// Returns the voters with a nearly full disk, or nil if the other live voters are a majority.

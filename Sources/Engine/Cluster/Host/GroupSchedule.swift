@@ -126,7 +126,7 @@ final class GroupSchedule {
         delayed.removeAll { $0 === group }
     }
 
-    /// Lets go of the groups that need no ticks.
+    /// Removes the groups that need no ticks from the list of awake groups.
     func dropSleeping() {
         guard awake.contains(where: { $0.slot.quietTicks == 0 && $0.needsNoTicks }) else { return }
         awake.removeAll { group in

@@ -20,10 +20,10 @@ final class Handover: HostPart {
         let end: UInt64
         /// The latest deadline of a proposal that this node accepted before the handover.
         let acceptedBefore: UInt64
-        /// The fewest groups that have needed the node so far.
+        /// The lowest number so far of groups that still need this node. A decrease counts as progress.
         var remaining: Int = .max
         let finished: @Sendable (_ complete: Bool) -> Void
-        /// Nil while groups need the node.
+        /// The state of the last stage; nil while groups still need this node.
         var farewell: Farewell?
     }
 

@@ -1,4 +1,4 @@
-// What all parts and groups of a host share: the time of the turn, the cluster's members, and the ways in and out.
+// The state that all parts and groups of a host share: the time of the turn, the members, the inbox and the outbox.
 import Raft
 import Synchronization
 

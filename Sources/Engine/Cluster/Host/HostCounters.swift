@@ -19,7 +19,7 @@ public final class HostCounters: Sendable {
     package let lacksController: Atomic<Bool> = Atomic(false)
     /// True while a write of a log has been under way for seconds.
     package let isStorageStuck: Atomic<Bool> = Atomic(false)
-    /// True while the leader of the keys does not hear this node, although this node hears it.
+    /// True while the leader of the keys receives no messages from this node, although its own messages arrive here.
     package let isUnheard: Atomic<Bool> = Atomic(false)
     /// The longest time for which a replica with a store has known of a committed entry without applying it.
     package let applyLagMilliseconds: Atomic<UInt64> = Atomic(0)
@@ -28,7 +28,7 @@ public final class HostCounters: Sendable {
     /// The bytes that the scrub has read, and how often it has read all replicas.
     package let scrubbedBytes: Atomic<UInt64> = Atomic(0)
     package let scrubPasses: Atomic<UInt64> = Atomic(0)
-    /// Whether this node hears a majority of the cluster's voters, itself included.
+    /// Whether this node is in contact with a majority of the cluster's voters, itself included.
     package let hearsMajority: Atomic<Bool> = Atomic(true)
     /// The number of commands that this node, as leader, acknowledged as committed.
     public let committedCommands = Atomic<UInt64>(0)

@@ -1,5 +1,5 @@
 // The way into a host from other threads. Events queue here until the host's next turn; control traffic is kept apart
-// so that a turn can look at it first. Proposals beyond their bound are refused at once. Messages of peers are never
+// so that a turn can handle it first. Proposals beyond their bound are refused at once. Messages of peers are never
 // refused: the transports stop reading them instead.
 public import Raft
 import SegmentedLog
@@ -70,7 +70,7 @@ extension HostEvent {
         }
     }
 
-    /// What the event counts for in an inbox.
+    /// The bytes that the event counts against the inbox's limits.
     fileprivate var size: Size {
         switch self {
         case .received(_, let messages): Size(bytes: messages.byteCount, receivedBytes: messages.byteCount)
@@ -83,7 +83,7 @@ extension HostEvent {
     fileprivate struct Size {
         /// The bytes that count against the turn's limit.
         var bytes: Int = 0
-        /// Those of them that are messages of peers.
+        /// The part of `bytes` that is messages from peers.
         var receivedBytes: Int = 0
         /// The bytes that count against the bound of unanswered proposals.
         var chargedBytes: Int = 0
@@ -137,8 +137,8 @@ public final class HostInbox: Sendable {
         var isAll: Bool = true
     }
 
-    /// A queued proposal is charged to `writeAccount`, but learns of it only when it leaves. Changing it inside its
-    /// event would copy it.
+    /// The queued events. A queued proposal is charged to `writeAccount` at once, but records that charge only when it
+    /// leaves the queue. Changing a proposal inside its event would copy it.
     private struct Content {
         var control: [HostEvent] = []
         var bulk: [HostEvent] = []
@@ -162,7 +162,7 @@ public final class HostInbox: Sendable {
     public let followerRoom = Atomic<UInt64>(.max)
     /// Extra bytes for groups that have no majority without this node. The host counts them down between disk checks.
     public let followerReserve = Atomic<UInt64>(0)
-    /// What the logs may write until the next check of the disk.
+    /// The bytes that the logs may write until the next check of the disk.
     package let diskBudget: DiskBudget = DiskBudget()
     /// This node is the key-value group's only member, and has applied every write that any client has seen. A read
     /// that finds this true after it has arrived needs no confirmation.
@@ -179,7 +179,7 @@ public final class HostInbox: Sendable {
         if followerRoom.load(ordering: .relaxed) == 0 { return .full }
         return isDiskLow.load(ordering: .relaxed) ? .low : .enough
     }
-    /// Where the host and all that belongs to its node report trouble.
+    /// Receives the diagnostics of the host and of the rest of its node.
     public let diagnostics: Diagnostics
     /// Nil if the stages of writes are not timed.
     package let timer: (any WriteTimer)?

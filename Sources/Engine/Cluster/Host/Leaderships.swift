@@ -1,4 +1,4 @@
-// Decides which node should lead a group, and tells the other nodes what this one leads.
+// Decides which node should lead a group, and tells the other nodes which groups this one leads.
 //
 // When many groups need a leader at once, the candidates take turns. If every node campaigned for every group, votes
 // would split, and each vote costs a durable write. The order only delays: a later candidate campaigns if the first
@@ -166,7 +166,7 @@ final class Leaderships: HostPart {
     /// Tells all other members which of these partitions this node leads, so that a client may ask any node, even one
     /// without a replica.
     func announce(among groups: [Group]) {
-        // Older versions can't read it, and hold every partition.
+        // Older versions can't read announcements. They need none, because they have a replica of every partition.
         guard inbox.allows(FeatureLevel.topicPlacement) else { return }
         let led = groups.filter { $0.core.role == .leader && $0.id >= .firstPartition }
             .map { LedGroup(group: $0.id, term: $0.core.term) }

@@ -59,7 +59,7 @@ final class Liveness: HostPart {
     }
 
     func noteContact(with peer: NodeID) {
-        // A peer that is new or back should know this node's troubles before it relies on it.
+        // A peer that is new or back should learn of this node's lag or full disk before it relies on this node.
         if lags || context.isDiskLow, !isAlive(peer) { sendEcho(to: peer) }
         peers.hear(peer, now: now)
     }
@@ -93,7 +93,7 @@ final class Liveness: HostPart {
             context.diagnostics.report(
                 .quorumLost,
                 "the majority is lost: \(heard), no contact with \(silent.joined(separator: ", ")); nothing can be "
-                + "written until more of them are up and reachable")
+                    + "written until more of them are up and reachable")
         }
     }
 
@@ -113,7 +113,7 @@ final class Liveness: HostPart {
     /// The loss time in force, in nanoseconds.
     var lossTime: UInt64 { UInt64(roundTrips.pace.lossTicks) * settings.tickInterval }
 
-    /// Sends an echo, or the answer to the one that a peer sent at `time`. Both also report this node's troubles.
+    /// Sends an echo, or the answer to the one that a peer sent at `time`. Both also report this node's health.
     func sendEcho(to peer: NodeID, answering time: UInt64? = nil, isFarewell: Bool = false) {
         let echo = Echo(
             time: time ?? now, isAnswer: time != nil, isDiskLow: context.isDiskLow, isFarewell: isFarewell,
@@ -203,8 +203,8 @@ final class Liveness: HostPart {
         context.counters.isUnheard.store(isUnheard, ordering: .relaxed)
     }
 
-    /// Whether the leader of the keys has long answered no echo, although its own messages arrive. The first release
-    /// answers none.
+    /// Whether the leader of the keys has answered no echo for a long time, although its own messages arrive. A node of
+    /// the first release never answers echoes.
     private var isUnheard: Bool {
         guard inbox.allows(FeatureLevel.accessControl), let leader = groups[.keyValue]?.core.leader,
             let answered = peers.lastAnswer(of: leader)
@@ -224,7 +224,8 @@ final class Liveness: HostPart {
             HostCounters.add(to: context.counters.storageStalls)
             let limit = settings.storageStallLimit.value / 1_000_000
             context.diagnostics.report(
-                .storageStalled, "a write of the log has taken more than \(limit) ms; this node stops leading its groups")
+                .storageStalled,
+                "a write of the log has taken more than \(limit) ms; this node stops leading its groups")
         }
         let since = environment.maintenanceStuckSince()
         let isMaintenanceNew = stalls.watchMaintenance(

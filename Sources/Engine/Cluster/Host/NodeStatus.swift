@@ -1,6 +1,6 @@
 // A node's status for operators and health probes.
 
-/// Whether a node's disk has room for more.
+/// How much free space a node's disk has.
 public enum DiskRoom: String, Hashable, Sendable {
     /// The node's own disk causes no refusals.
     case enough
@@ -37,7 +37,7 @@ public struct NodeStatus: Hashable, Sendable {
     public var outages: [GroupOutage]
     /// The cluster's feature level, as far as this node knows; see ``FeatureLevel``.
     public var featureLevel: UInt32 = 0
-    /// Whether the node's disk has room.
+    /// How much free space the node's disk has.
     public var disk = DiskRoom.enough
     /// Says what the node still lacks after its start; nil once it has caught up.
     package var lag: String?

@@ -7,20 +7,22 @@ struct PeerWatch {
         var id: NodeID
         /// The time of the peer's last message or of the end of this process's last pause, on the host's clock.
         var lastContact: UInt64
-        /// The groups have been told that it is gone.
+        /// Whether the groups have been told that the peer is lost.
         var isLost = false
         /// Until this time, messages between groups go to the peer by a third node.
         var passedOverUntil: UInt64 = 0
         var lacksController: Bool = false
         var lags: Bool = false
-        /// When it last answered an echo, and so has heard this node; at first, when it was first heard.
+        /// When the peer last answered an echo, which proves that this node's messages reach it. Before its first
+        /// answer, this is the time of the first contact.
         var lastAnswer: UInt64
     }
     private var peers: [Peer] = []
     /// The peers whose last echo has reported a nearly full disk.
     private(set) var lowOnSpace: Set<NodeID> = []
     private var quorum = Quorum.awaited(checks: 0)
-    /// The peers that have answered no echo since the last long pause of this process, and how long that matters.
+    /// The peers that have answered no echo since the last long pause of this process, and the time during which they
+    /// are doubted.
     private var doubted: [NodeID] = []
     private var doubt: Range<UInt64> = 0..<0
 

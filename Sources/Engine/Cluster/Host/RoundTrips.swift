@@ -43,7 +43,7 @@ struct RoundTrips {
         var trip = RoundTrip()
         /// Echoes sent before this time are ignored, because this node or the peer was paused.
         var voidBefore: UInt64 = 0
-        /// Nothing has come back since the answers were last made void.
+        /// Whether no answer has arrived since `voidAnswers` last discarded the outstanding echoes.
         var isSilent = false
     }
     private var ways: [Way] = []
@@ -54,7 +54,7 @@ struct RoundTrips {
 
     init(_ settings: RaftCore.Settings) { pace = RaftCore.Pace(settings) }
 
-    /// Whether the peers are to be asked now.
+    /// Whether it is time to send echoes to the peers.
     mutating func isEchoDue(now: UInt64, isIdle: Bool) -> Bool {
         guard now >= nextEcho else { return false }
         let interval = answerTicks > 1 ? Self.slowEchoInterval : Self.echoInterval

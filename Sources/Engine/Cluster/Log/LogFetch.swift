@@ -20,7 +20,7 @@ public struct LogFetch: Sendable {
     public var maxBytes: Int
     /// The member that the entries are for, if they are to be replicated.
     var follower: NodeID?
-    /// Counts the entries from their read on.
+    /// Counts the entries against the memory budget, from the moment at which they are read.
     let grant: MemoryGrant
 
     /// Reads the entries. Call it on a thread that may block.

@@ -1,5 +1,5 @@
-// What all storage requests of a group refer to, behind one reference. Its methods block, so only a log writer calls
-// them.
+// The files that all storage requests of a group use, behind one reference. Its methods block, so only a log writer
+// calls them.
 import FileIO
 import Raft
 import SegmentedLog
@@ -23,7 +23,7 @@ final class LogFiles: Sendable {
         if log.sealedIndex > hardStateFile.record.floor.head { try store(nil, floor: log.durableEnd) }
     }
 
-    /// Stores what has changed, if anything has.
+    /// Stores the hard state and the log's durable position, if either has changed.
     func store(_ hardState: HardState?, floor: LogFloor) throws(SegmentedLogError) {
         let record = record(hardState, floor: floor)
         if record != hardStateFile.record { try hardStateFile.store(record) }

@@ -20,10 +20,11 @@ final class LogMemory {
     /// The bytes of committed entries that a follower keeps until it applies them.
     var unappliedBytesMax: Int { min(LogTail.nodeBytesMax, memory.shareBytes(of: .log) / (hasSpace ? 2 : 8)) }
 
-    /// The bytes that a leader may propose now; 0 if it must wait. Its first proposal goes whole.
+    /// The bytes that a leader may propose now; 0 if it must wait. Its first proposal is never split, even if it is
+    /// larger.
     ///
     /// Entries without a quorum can fill the memory for any time. So a group whose own entries are all applied still
-    /// advances: at once if it is of the system, and otherwise one group at a time.
+    /// advances: a group that is no partition advances at once, and partitions advance one at a time.
     func proposableBytes(in group: Group, first: Int) -> Int {
         let (available, small) = (memory.availableBytes(for: .log), MemoryBudget.smallBytesMax)
         if available > 0 { return available }

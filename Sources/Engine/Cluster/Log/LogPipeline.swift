@@ -19,7 +19,7 @@ final class LogPipeline: LogReader {
     /// Entries from disk, during the one step in which the core may send them.
     private var offered: LogTail = LogTail()
     private let memory: MemoryBudget
-    /// The tail's bytes, as the budget knows them.
+    /// The bytes of the tail that are counted in the memory budget.
     private var countedBytes: Int = 0
     private let received: ReceivedBytes
     /// This group's part of `received`.
@@ -34,7 +34,7 @@ final class LogPipeline: LogReader {
     private var finished: [StorageRequest] = []
     /// The actions that wait for finished requests to be durable, in request order.
     private var awaiting: [StorageRelease] = []
-    /// Those of them that are being carried out. It changes places with `awaiting`, so that both keep their space.
+    /// The actions that are being carried out. This array is swapped with `awaiting`, so that both keep their capacity.
     private var completed: [StorageRelease] = []
     private var sequence: UInt64 = 0
     /// See ``StorageRequest/isShared``.
@@ -76,7 +76,7 @@ final class LogPipeline: LogReader {
     /// Whether an entry of the log must be read from disk.
     func isOnlyOnDisk(_ index: LogIndex) -> Bool { !tail.contains(index) && index >= file.firstIndex }
 
-    /// Has entries from disk in memory while `body` runs.
+    /// Makes entries that were read from disk available to the core while `body` runs.
     func offer(_ frames: FrameBatch, during body: () -> Void) {
         offered.append(frames)
         body()
@@ -221,7 +221,7 @@ final class LogPipeline: LogReader {
         if let request = request.take() { requests.append(request) }
     }
 
-    /// Whether ``drainRequests(into:)`` has something.
+    /// Whether ``drainRequests(into:)`` would add a request.
     var hasRequests: Bool { isBuilding || !finished.isEmpty }
 
     /// Adds the requests for storage, in the order in which they must be carried out.
@@ -284,7 +284,7 @@ struct StorageRelease {
     /// Proposals that wait for no quorum, with their answers and the time at which they were proposed.
     fileprivate(set) var answers: [(proposal: Proposal, base: UInt64, proposed: UInt64)] = []
     fileprivate(set) var installed: SnapshotPoint?
-    /// The bytes of its entries that a leader has sent.
+    /// The bytes of the request's entries that were received from a leader.
     fileprivate var receivedBytes: Int = 0
 
     /// Whether a message, an answer, a hard state or a snapshot waits for the request, besides its entries.

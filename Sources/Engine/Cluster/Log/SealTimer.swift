@@ -8,7 +8,7 @@ struct SealTimer {
     /// The durable position of a log that is never idle is recorded this often, in nanoseconds.
     static let busyTime: UInt64 = 10_000_000_000
 
-    /// Something became durable since the log was sealed, or a crash left it unsealed.
+    /// Whether anything became durable since the log was sealed, or a crash left it unsealed.
     private(set) var isUnsealed = false
     private var lastWrite: UInt64 = 0
     private var lastRecord: UInt64 = 0
@@ -20,7 +20,7 @@ struct SealTimer {
         lastRecord = now
     }
 
-    /// Whether ``due(now:)`` has a seal. That of a busy log counts only if `allowsBusy`.
+    /// Whether ``due(now:)`` would return a seal. The seal of a busy log counts only if `allowsBusy`.
     func isDue(now: UInt64, allowsBusy: Bool) -> Bool {
         now - lastWrite >= Self.idleTime || allowsBusy && now - lastRecord >= Self.busyTime
     }

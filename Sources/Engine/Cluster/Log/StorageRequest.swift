@@ -55,8 +55,8 @@ public struct StorageRequest: Sendable {
     public var durability: WriteDurability
     /// Messages that may leave once this is durable, and wait for nothing else.
     var answers: Few<Message> = .empty
-    /// Whether it belongs to the log writer that all groups' small appends share. A group's outstanding requests all
-    /// have the same value, so they stay in order.
+    /// Whether the request goes to the log writer that all groups' small appends share. A group's outstanding requests
+    /// all have the same value, so they stay in order.
     package internal(set) var isShared: Bool = false
 
     // A request is copied into a log writer's queue, so it holds few references. A call on a request in an array copies
@@ -80,10 +80,10 @@ public struct StorageRequest: Sendable {
     @inline(__always) private var holdsOnlyEntries: Bool {
         hardState == nil && !isInstall && truncateFrom == nil && seal == nil
     }
-    /// Whether it holds nothing but entries, and so few that it holds up no other request.
+    /// Whether the request holds only entries, and so few of them that it delays no other request.
     @inline(__always)
     package var isSmallAppend: Bool { holdsOnlyEntries && frameBytes <= LogJournal.appendBytesMax }
-    /// Whether the journal would save it a sync. It may be too large for ``isSmallAppend``.
+    /// Whether the journal would save the request a sync. The request may be too large for ``isSmallAppend``.
     @inline(__always) var suitsJournal: Bool {
         holdsOnlyEntries && durability == .power && frameBytes <= LogJournal.largeAppendBytesMax
     }

@@ -1,7 +1,7 @@
-// A log writer's turn as plain values, for an environment that performs storage requests itself. It is the order that
-// `StorageWriter` follows, which does the work.
+// One cycle of a log writer as plain values, for an environment that performs storage requests itself. `StorageWriter`
+// does the work, and follows the same order.
 
-/// The plan for one turn of a log writer.
+/// The plan for one cycle of a log writer, which performs all requests that were queued.
 public struct StorageTurn {
     /// The batches in execution order. A batch holds at most one run per group.
     public let batches: [[Run]]
@@ -38,6 +38,6 @@ extension StorageTurn.Run {
     /// Whether the run starts by installing a received snapshot.
     public var isInstall: Bool { self[0].isInstall }
 
-    /// Holds a term or a vote.
+    /// Whether the run stores a term or a vote.
     fileprivate var storesHardState: Bool { contains { $0.hardState != nil } }
 }

@@ -5,15 +5,15 @@ import FileIO
 package import Raft
 import SegmentedLog
 
-/// The work of one log writer, turn after turn. One thread at a time may use it.
+/// The work of one log writer. Each cycle performs all requests that were queued. One thread at a time may use it.
 ///
-/// A turn is ``plan(draining:batchesGain:)``, and then ``perform(_:)`` and ``report(_:send:receive:)`` for each
+/// A cycle is ``plan(draining:batchesGain:)``, and then ``perform(_:)`` and ``report(_:send:receive:)`` for each
 /// ``nextPass()``.
 package struct StorageWriter {
     /// Writes of distinct groups that are performed together, and reported before the next ones begin.
     package struct Pass {
         fileprivate let runs: Range<Int>
-        /// Whether it installs a received snapshot.
+        /// Whether the pass installs a received snapshot.
         package let isInstall: Bool
 
         package var logCount: Int { runs.count }
@@ -25,14 +25,14 @@ package struct StorageWriter {
         /// install goes last.
         enum Kind: Int { case quick, large, slow, install }
 
-        /// Its position in `requests`.
+        /// The run's position in `requests`.
         let place: Int
         /// The number of its group's earlier runs, which must be done first.
         let batch: Int
         var kind: Kind = .slow
         /// Votes go first: nobody can write to a group without a leader.
         var isVote: Bool = false
-        /// Its position in `appends`, if it has entries.
+        /// The run's position in `appends`, if it has entries.
         var append: Int?
 
         static func < (a: Run, b: Run) -> Bool {
@@ -53,7 +53,7 @@ package struct StorageWriter {
     private var passedCount: Int = 0
     private var batchesGain: Bool = false
     private var appends: [LogAppend] = []
-    /// One for each run of the pass.
+    /// One receipt for each run of the pass.
     private var receipts: [StorageReceipt] = []
     private var answers: AnswerBatches = AnswerBatches()
 
@@ -72,7 +72,7 @@ package struct StorageWriter {
 
     // MARK: planning
 
-    /// Begins a turn with the requests that were queued in this order, and leaves the queue empty.
+    /// Begins a cycle with the requests that were queued in this order, and leaves the queue empty.
     /// - Parameter batchesGain: whether writes that don't share the journal are faster together too.
     package mutating func plan(draining queue: inout [StorageRequest], batchesGain: Bool) {
         assert(requests.isEmpty && runs.isEmpty, "a cycle begins before the last one has ended")
@@ -118,7 +118,7 @@ package struct StorageWriter {
         if missed > 0 { journal.noteMissedSavings(missed) }
     }
 
-    /// Returns the turn's next pass, or ends the turn and returns nil.
+    /// Returns the cycle's next pass, or ends the cycle and returns nil.
     package mutating func nextPass() -> Pass? {
         let first = passedCount
         guard first < runs.count else {

@@ -175,8 +175,9 @@ public struct ClusterMembership: Hashable, Sendable {
             guard let position = members.firstIndex(where: { $0.member.name == name }) else { return unknown(name) }
             guard members[position].member.incarnation == incarnation else {
                 return .invalid(
-                    .membership, "\(name) is a member with another data folder; only the node with that folder may change its "
-                + "address")
+                    .membership,
+                    "\(name) is a member with another data folder; only the node with that folder may change its "
+                        + "address")
             }
             guard (1...MembershipCommand.addressBytesMax).contains(address.utf8.count) else {
                 return .invalid(

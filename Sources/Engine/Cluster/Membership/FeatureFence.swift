@@ -86,6 +86,6 @@ final class FeatureFence: HostPart {
         let missing = missing(level)
         let which = missing.isEmpty ? "" : " (older or not reached: \(missing.joined(separator: ", ")))"
         return "this command needs feature level \(level), and not every member is known to support it\(which); "
-                + "start the members that are down, upgrade those that are older, or remove those that will not come back"
+            + "start the members that are down, upgrade those that are older, or remove those that will not come back"
     }
 }

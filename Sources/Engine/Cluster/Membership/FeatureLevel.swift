@@ -30,8 +30,8 @@ public enum FeatureLevel {
     /// whose answers have bytes (tags 9 and 10 of the peers' messages).
     package static let keyspace: UInt32 = 6
 
-    /// Chains of writes, net sizes of transactions, and reads of a part of a value (bits 5 and 6 in the kind of a
-    /// key-value command, and step 12).
+    /// Chains of writes, transactions whose limits count each value once, and reads of a part of a value (bits 5 and 6
+    /// in the kind of a key-value command, and step 12).
     package static let writeChains: UInt32 = 7
 
     /// Keys in the databases 1 to 15 (steps 13 to 15, and target 6).
@@ -64,8 +64,8 @@ public enum FeatureLevel {
     /// Members of Kafka's consumer protocol (tag 13 of the coordinators' commands, and version 2 of a group's record).
     package static let kafkaMembers: UInt32 = 9
 
-    /// Given replicas (tags 17 to 19 of the controller's commands), and moves that are known until they are complete
-    /// (version 4 of its state).
+    /// Replicas on explicitly assigned nodes (tags 17 to 19 of the controller's commands), and moves that are known
+    /// until they are complete (version 4 of its state).
     package static let assignments: UInt32 = 9
 
     /// Proposals that a third node passes on to their leader (tag 12 of the peers' messages).

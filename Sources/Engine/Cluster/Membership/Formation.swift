@@ -69,8 +69,8 @@ public struct FormedCluster: Hashable, Sendable {
     /// caller, so that an unauthenticated caller learns nothing. The actual reason goes to the log.
     static func refusalMessage(to name: String) -> String {
         "\(name) is not a member of cluster (whose id is told to members only). Either the address is wrong, or the "
-                + "node has to be started with --join and added, or it has another data folder than before (wiped or "
-                + "replaced). The log of the node that answered names the cause"
+            + "node has to be started with --join and added, or it has another data folder than before (wiped or "
+            + "replaced). The log of the node that answered names the cause"
     }
 
     /// Returns the refusal to send to a caller, or nil if it is admitted. Only a removed member learns the actual
@@ -158,7 +158,7 @@ public struct Formation: Sendable {
             }
             if !known.contains(where: { $0.name == view.member.name }), known.count >= expected {
                 return "\(view.member.name) would be node \(known.count + 1) of \(expected); "
-                + "name the same nodes in --peers everywhere"
+                    + "name the same nodes in --peers everywhere"
             }
         }
         // A peer's first message lists no members (see PeerDirectory). It must not overwrite an earlier list.

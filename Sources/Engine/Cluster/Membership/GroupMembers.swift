@@ -3,7 +3,7 @@
 // empty log.
 import Raft
 
-/// What a leader does next about its group's members.
+/// A leader's next step in changing its group's members.
 enum MembershipStep: Equatable {
     case nothing
     case change(ConfigurationChange)
@@ -21,12 +21,12 @@ final class GroupMembers {
     private(set) var assigned: GroupTarget?
     /// The version of the target that the group has reached; nil if it must be checked again.
     private var observedVersion: UInt64?
-    /// When that was noticed, on the host's clock.
+    /// When the group was found to have reached that version, on the host's clock.
     private(set) var reachedAt: UInt64 = 0
 
     init(history: MembershipHistory) { self.history = history }
 
-    /// The controller gives the group to other nodes.
+    /// Sets the desired members that the controller has assigned to the group.
     func assign(_ target: GroupTarget?) {
         assigned = target
         observedVersion = nil
@@ -68,13 +68,14 @@ final class GroupMembers {
         isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool, isFit: (NodeID) -> Bool
     ) -> MembershipStep {
         guard !hasReached(target), target.version >= history.membership(asOf: applied).version else { return .nothing }
-        // A short log is always "nearly" copied. A learner must also have all that came before, which may be damaged.
+        // With a short log, every learner would count as nearly caught up. So a learner must also have all entries up
+        // to the last membership change, because this leader's copy of them may be damaged.
         let lastChange = min(lastChange, core.lastIndex)
         let step = Self.nextStep(
             from: core.configuration, to: target, leader: core.id, mayRemove: mayRemove, mayAdd: mayAdd, isGone: isGone,
             isAlive: isAlive
         ) { node in
-            // One more vote that can't be given must not cost the group its majority.
+            // Don't promote a node that can't take entries, if the other voters would then be no majority.
             let (fit, voters) = (core.voters.count(where: isFit), core.voters.count)
             if !isFit(node), fit > voters / 2, fit <= (voters + 1) / 2 { return false }
             let match = core.matchIndex(of: node)
@@ -93,9 +94,10 @@ final class GroupMembers {
         return match + promotionEntriesMax >= lastIndex
     }
 
-    /// The rule itself. Newcomers come one by one; promotions, demotions and removals that are due go together, through
-    /// a joint configuration when there are several. A replica that only moves away stays until its replacement votes.
-    /// A member keeps its vote while the voters that stay have no live majority.
+    /// Chooses the next step from a configuration towards the target. Newcomers come one by one; promotions, demotions
+    /// and removals that are due go together, through a joint configuration when there are several. A replica that only
+    /// moves away stays until its replacement votes. A member keeps its vote while the voters that stay have no live
+    /// majority.
     static func nextStep(
         from current: Configuration, to target: GroupTarget, leader: NodeID, mayRemove: Bool, mayAdd: Bool = true,
         isGone: (NodeID) -> Bool = { _ in true }, isAlive: (NodeID) -> Bool = { _ in true },

@@ -97,13 +97,13 @@ public struct MembershipFile: Sendable {
             throw SegmentedLogError(
                 .incomplete,
                 "the group's member list is from entry \(index), but the log begins at \(log.firstIndex): log "
-                + "segments or a newer member list are missing", path: log.path)
+                    + "segments or a newer member list are missing", path: log.path)
         }
         if index > log.lastIndex {
             throw SegmentedLogError(
                 .incomplete,
                 "the group's member list is from entry \(index), but the log ends at \(log.lastIndex): the end of "
-                + "the log is missing",
+                    + "the log is missing",
                 path: log.path)
         }
     }

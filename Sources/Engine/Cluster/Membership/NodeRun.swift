@@ -57,8 +57,8 @@ public struct KnownRuns: Hashable, Sendable {
         guard isCopy || newest[member.id].flatMap(run.follows) == false else { return nil }
         return
             "\(member.name) runs with a copy of its data folder: the original was started after the copy was made, or "
-                + "is still running. A copy lacks votes and records that other members rely on; start \(member.name) from "
-                + "the original folder, or remove it and add it again with an empty one"
+            + "is still running. A copy lacks votes and records that other members rely on; start \(member.name) from "
+            + "the original folder, or remove it and add it again with an empty one"
     }
 
     /// Returns the refusal for a new start of a member whose previous start is still connected.
@@ -66,7 +66,7 @@ public struct KnownRuns: Hashable, Sendable {
         "another process is connected as \(member.name): two nodes run with copies of one data folder; stop the copy"
     }
 
-    /// Notes a start that was not refused; false when it was known.
+    /// Records a start that was admitted. Returns false if the start was already known.
     public mutating func take(_ run: NodeRun, of id: NodeID) -> Bool {
         newest.updateValue(run.alone, forKey: id) != run.alone
     }

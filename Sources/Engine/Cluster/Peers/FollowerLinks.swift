@@ -12,9 +12,9 @@ final class FollowerLinks {
         let window: SendWindow
         /// The unacknowledged bytes that count in the window.
         var sentBytes: Int = 0
-        /// What the window has set aside for a read that runs.
+        /// The bytes of the window that are reserved for a running read from disk.
         var readBytes: Int = 0
-        /// What the core may send in the step that is this group's turn.
+        /// The bytes that the core may send in its next step, after the window has given this group a quota.
         var quotaBytes: Int = 0
         var isQueued: Bool = false
         /// The follower's position at the last sweep, if entries were in flight then.
@@ -29,7 +29,7 @@ final class FollowerLinks {
     }
 
     private let context: HostContext
-    /// One for each other member while this node leads, in the order of the core.
+    /// One link for each other member while this node leads, in the order of the core.
     private var links: [Link] = []
     private var isClosed: Bool = false
 
@@ -97,7 +97,7 @@ final class FollowerLinks {
         count(&core, of: group)
     }
 
-    // MARK: turns and reads
+    // MARK: quotas and reads
 
     /// Sends up to `bytes` to a follower that waits, or begins to read its entries.
     func useQuota(for peer: NodeID, bytes: Int, in group: Group) {

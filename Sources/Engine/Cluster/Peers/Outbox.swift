@@ -26,7 +26,7 @@ final class Outbox {
         let backlog: PeerBacklog
         var control = ByteWriter()
         var bulk = PeerBatchWriter()
-        /// Handed to the transport so far.
+        /// The bytes that were handed to the transport so far.
         var bytesSent: UInt64 = 0
         /// The bytes of `bulk` that are spare appends, and when they must leave.
         var spareBytes: Int = 0

@@ -14,7 +14,7 @@ public struct PeerBatch: Sendable {
     private let content: Content
     /// The total size of the parts in bytes.
     public let byteCount: Int
-    /// Where the batch counts while it waits.
+    /// The backlog in which the batch is counted while it waits in the transport.
     package var backlog: PeerBacklog?
 
     /// Creates a batch with a single part.
@@ -78,7 +78,7 @@ struct PeerBatchWriter {
         end = ByteWriter()
     }
 
-    /// What was added. It shares the writer's memory.
+    /// Returns the added messages as a batch, which shares the writer's memory.
     func batch(countedIn backlog: PeerBacklog?) -> PeerBatch {
         if chunks.isEmpty { return PeerBatch(.whole(end.bytes), byteCount: byteCount, backlog: backlog) }
         return PeerBatch(

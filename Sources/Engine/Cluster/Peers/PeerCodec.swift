@@ -20,7 +20,7 @@ enum PeerMessage {
     case leads([LedGroup])
 }
 
-/// A request or response that measures the round-trip time and reports the sender's troubles and its clock.
+/// A request or response that measures the round-trip time and reports the sender's health and its clock.
 struct Echo: Hashable {
     /// The time of the request, on the requester's clock.
     var time: UInt64
@@ -109,14 +109,14 @@ enum PeerCodec {
         if let frames { writer.bytes.append(contentsOf: frames.bytes) }
     }
 
-    /// All of a message but its frames, which are to follow.
+    /// Encodes a message without its frames. The caller appends the frames.
     static func encodeHead(
         of message: Message, group: GroupID, frameBytes: Int, into writer: inout ByteWriter
     ) {
-        // Room for a few messages, which spares the array its first six doublings.
+        // Reserve capacity for a few messages, which saves the array's first six doublings.
         if writer.bytes.isEmpty { writer.bytes.reserveCapacity(2048) }
         let flags: UInt64 = (message.reject ? 1 : 0) | (message.force ? 2 : 0)
-        // The first word holds the length, and a byte each for the tag, the kind, the flags and nothing.
+        // The first word holds the length, and a byte each for the tag, the kind, the flags and padding.
         let kind = UInt64(Tag.raft.rawValue) | UInt64(message.kind.rawValue) << 8 | flags << 16
         var words: InlineArray<10, UInt64> = [
             UInt64(UInt32(headBytes - 4 + frameBytes)) | kind << 32, group.rawValue, message.from.rawValue,
@@ -442,7 +442,7 @@ extension RequestError {
         case 2: self = .unavailable(text)
         case 3: self = .unknown(text)
         case 4: self = .storage(text)
-        // The others are a coordinator's refusals of requests about transactions.
+        // The codes above `invalidMax` are a coordinator's refusals of requests about transactions.
         case 16...Self.invalidMax, 170...179, 218: self = .invalid(Invalid(rawValue: code), text)
         default: self = .unknown(text)
         }

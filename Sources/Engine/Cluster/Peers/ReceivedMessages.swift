@@ -5,7 +5,7 @@ public struct ReceivedMessages: Sendable {
     /// Nil when anything in the batch is malformed.
     let messages: [PeerMessage]?
     let byteCount: Int
-    /// Says that the peer is alive, and nothing else.
+    /// Whether the batch only shows that the peer is alive.
     let isOnlySignOfLife: Bool
 }
 
@@ -25,7 +25,7 @@ package struct PeerDecoder {
         guard PeerCodec.decode(bytes, into: &messages) else {
             return ReceivedMessages(messages: nil, byteCount: bytes.count, isOnlySignOfLife: false)
         }
-        // The size rules out most batches, without the copy that a look at a message may take.
+        // The size rules out most batches, without the copy that reading a message may cost.
         let isOnlySignOfLife =
             bytes.count == messages.count * PeerCodec.heartbeatBytes
             && messages.indices.allSatisfy { if case .heartbeat = messages[$0] { true } else { false } }

@@ -2,10 +2,11 @@
 // all groups. A follower acknowledges entries once they are on its disk. So a window also bounds what waits in the
 // transport, in the follower's inbox and for its log writers, and how long a small append can queue behind large ones.
 //
-// Groups that find a window full take turns. Entries are read from disk only in such a turn, when they can be sent.
+// Groups that find a window full take turns. Each gets a quota of bytes. Entries are read from disk only within such a
+// quota, when they can be sent.
 import Raft
 
-/// What one class of groups has in flight to one peer.
+/// The entries in flight to one peer, either of all partitions or of all other groups.
 final class SendWindow {
     let peer: NodeID
     fileprivate let isOfPartitions: Bool
@@ -23,10 +24,11 @@ final class SendWindow {
     /// fill only half of it.
     private var freeBytes: Int { min(bytesMax - bytes, (isOfPartitions ? 1 : 2) * bytesMax - backlog.bytes) }
 
-    /// What a group may send without waiting for its turn.
+    /// The bytes that a group may send without waiting in the queue.
     var openBytes: Int { waiting.isEmpty ? freeBytes : 0 }
 
-    /// The most that a group sends or reads in a turn, apart from a single larger entry.
+    /// The most bytes that a waiting group sends or reads before the next one follows. A single larger entry goes
+    /// whole.
     var quotaBytes: Int { min(bytesMax, SendWindows.quotaBytesMax) }
 
     fileprivate var canServe: Bool { !waiting.isEmpty && freeBytes > 0 }
@@ -52,7 +54,7 @@ final class SendWindow {
     fileprivate func removeAll() { waiting = [] }
 }
 
-/// The windows of a node. The groups of the system have their own, so that they never wait for partitions.
+/// The windows of a node. Groups that are no partitions have separate windows, so that they never wait for partitions.
 final class SendWindows {
     /// A window is the share for peers divided by their number, within these bounds. Both windows of a peer fit into
     /// the transport's queue. Groups that find a window full take turns.
@@ -89,7 +91,7 @@ final class SendWindows {
         return window
     }
 
-    /// Lets a group wait for its turn.
+    /// Queues a group that waits for a quota.
     func enqueue(_ group: Group, in window: SendWindow) {
         window.enqueue(group)
         mayHaveWaiting = true
@@ -98,14 +100,14 @@ final class SendWindows {
     /// Whether ``serve()`` has something to do.
     var canServe: Bool { mayHaveWaiting && windows.contains { $0.canServe } }
 
-    /// Gives the waiting groups their turns, as far as the windows have space.
+    /// Gives the waiting groups their quotas, as far as the windows have space.
     func serve() {
         guard mayHaveWaiting else { return }
         for window in windows where window.canServe { window.serve() }
         mayHaveWaiting = windows.contains { $0.hasWaiting }
     }
 
-    /// Lets go of the waiting groups.
+    /// Removes all waiting groups.
     func removeAll() {
         for window in windows { window.removeAll() }
     }

@@ -3,7 +3,7 @@
 // is then acknowledged.
 import Raft
 
-/// What a host needs to know about the users of a node that checks permissions.
+/// Tells a host whether the users and roles are current and unchanged, on a node that checks permissions.
 package protocol UserRights: Sendable {
     /// Changes whenever this node applies a change of users or roles.
     var version: UInt64 { get }

@@ -37,7 +37,8 @@ public struct Proposal: Sendable {
     /// The node that is believed to lead the group, for a request between groups. This node needs no replica. Such a
     /// proposal is sent once, keeps no order with others, and times out after ``addressedTimeout``.
     package var addressee: NodeID?
-    /// Whether it goes to the group's leader as with ``addressee``, and by a third node if the direct link has failed.
+    /// Whether the proposal goes to the group's leader as with ``addressee``, and by a third node if the direct link
+    /// has failed.
     package var findsLeader: Bool = false
     /// When the client's write reached this node, by the ``WriteTimer``; 0 if its stages are not timed.
     package var arrival: UInt64 = 0
@@ -108,7 +109,7 @@ public struct Proposal: Sendable {
         eachCompletion = answers
     }
 
-    /// Tells the proposer what became of it. Must be called exactly once.
+    /// Gives the proposer the proposal's outcome. Must be called exactly once.
     func answer(_ result: Result<UInt64, RequestError>) {
         refund()
         completion(result)

@@ -86,7 +86,8 @@ struct ProposalQueue {
         return false
     }
 
-    /// Whether the proposals must wait for the end of a reservation. Once that has come, it is the first.
+    /// Whether the proposals must wait for the end of a reservation. Once the proposal that ends it has arrived, that
+    /// one goes first.
     mutating func awaitsReservation(now: UInt64, of machine: (any ReservingMachine)?) -> Bool {
         guard let (number, until) = reserved, let machine else { return false }
         let end = drain { machine.reservation(in: $0.payload) == .end(number) }
@@ -114,6 +115,6 @@ struct ProposalQueue {
         return true
     }
 
-    /// Proposals lingered, and nothing is left to wait for.
+    /// Whether proposals have lingered, and have nothing left to wait for.
     func hasLingered(isBusy: Bool) -> Bool { lingersUntil > 0 && !waiting.isEmpty && !isBusy }
 }

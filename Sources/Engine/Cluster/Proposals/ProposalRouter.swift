@@ -139,7 +139,7 @@ final class ProposalRouter: HostPart {
             }
         }
         proposal.isUnordered = true
-        // What peers forward to other groups is the cluster's own work.
+        // Only forwarded writes of keys come from clients. Proposals for other groups are the cluster's own work.
         if id == .keyValue {
             proposal.arrival = now
             outbox.noteAsking(peer, now: now)

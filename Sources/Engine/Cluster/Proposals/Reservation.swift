@@ -2,7 +2,7 @@
 // It can reserve the log: the leader then proposes nothing else until the write has come. That only helps it to win;
 // its condition keeps it correct, so a reservation may lapse, and a new leader knows of none.
 
-/// What a command says about a reservation. The proposer chooses the number at random.
+/// Whether a command begins or ends a reservation. The proposer chooses the number at random.
 package enum Reservation: Hashable, Sendable {
     case begin(UInt64)
     case end(UInt64)

@@ -2,7 +2,7 @@
 // take the space that small ones need, and writes that wait elsewhere can't take the whole share from either.
 import Synchronization
 
-/// Any thread may use it.
+/// The bytes of a node's unanswered proposals. Any thread may use it.
 final class WriteAccount: Sendable {
     /// Small proposals are accepted although large ones fill the memory, up to a quarter of the share for writes and at
     /// most this many bytes. Further ones are refused as unavailable.

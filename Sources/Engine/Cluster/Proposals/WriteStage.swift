@@ -17,7 +17,7 @@ package enum WriteStage: Int, CaseIterable, Sendable {
     case answer
 }
 
-/// What a write stores.
+/// The kind of data that a write stores.
 package enum WriteKind: Int, CaseIterable, Sendable {
     case keys, records
 }

@@ -21,7 +21,8 @@ final class GroupReads {
     /// The newest write that was answered before this node had applied it. Nil once it is applied.
     private var answeredEarly: LogIndex?
     private var answeredAt: UInt64 = 0
-    /// Stale reads that wait for those two, each with the newest write that was answered before it came.
+    /// Stale reads that wait for `shownBefore` and `answeredEarly`, each with the newest write that was answered before
+    /// it came.
     private var held: [(request: ReadRequest, answered: LogIndex)] = []
     private let id: GroupID
     private let context: HostContext
@@ -78,8 +79,9 @@ final class GroupReads {
         guard !held.isEmpty else { return }
         let expired = held.map(\.request).filter { $0.deadline <= now }
         held.removeAll { $0.request.deadline <= now }
-        let why = "this node has not yet applied all writes that its clients may have seen; try again, or ask another "
-                + "node"
+        let why =
+            "this node has not yet applied all writes that its clients may have seen; try again, or ask another "
+            + "node"
         for request in expired { request.completion(.failure(.unavailable(why))) }
     }
 
@@ -105,7 +107,8 @@ final class GroupReads {
         let isReceiving = group.snapshots?.receiver.isReceiving == true
         guard group.core.leader != nil, !isReceiving, last > 0, now - min(last, now) <= bound else {
             let limit = bound / 1_000_000
-            let why = "this node has not been up to date with its leader in the last \(limit) ms; ask another node or "
+            let why =
+                "this node has not been up to date with its leader in the last \(limit) ms; ask another node or "
                 + "allow more staleness"
             return request.completion(.failure(.unavailable(why)))
         }
@@ -138,7 +141,8 @@ final class GroupReads {
             wasRecovering = group.core.isRecovering
             shownBefore = wasRecovering || applied < bound ? bound : nil
         }
-        // After an accepted loss the write may never come. This node has then been up to date long after its answer.
+        // If an operator has accepted a loss, the answered write may never arrive. So it counts as lost once this node
+        // is up to date more than a request timeout after the answer.
         contact.update(applied: applied)
         let leads = group.core.role == .leader && group.applier.isCurrent && group.core.hasCommittedInTerm
         let isLost = (leads ? context.now : contact.last) > answeredAt + context.settings.requestTimeout

@@ -1,9 +1,9 @@
-// Decides how a running replica is mended, and when (Docs/Decisions/0034-a-cluster-heals-itself.md).
+// Decides how a running replica is repaired, and when (Docs/Decisions/0034-a-cluster-heals-itself.md).
 //
 // - A damaged log is trimmed, if the state's files can cover its entries. That needs no peer.
 // - Any other damage has the replica rebuilt from its peers. A leader first hands over, and a follower waits until its
 //   leader can spare it. So the last leader always keeps its files, and damaged replicas take turns.
-// - A replica whose disk has no room for a snapshot gives up its damaged copies, and then its old state.
+// - A replica whose disk lacks free space for a snapshot gives up its damaged copies, and then its old state.
 import FileIO
 import Raft
 import SegmentedLog
@@ -13,17 +13,17 @@ package enum ReplicaPart: Sendable {
     case log, state
 }
 
-/// What the operator can do when a group can't heal itself.
+/// The operator's options when a group can't repair itself.
 package enum Remedy: Sendable {
-    /// Go on without what these files have lost.
+    /// Continue without the data that these files have lost.
     case acceptLoss(ReplicaPart)
-    /// Give the replica up, although the whole ones are older.
+    /// Give the replica up, although the intact replicas are older.
     case rebuild
-    /// No other replica has anything.
+    /// Restore a backup, because no other replica has any data.
     case restore
 }
 
-/// What a group's parts ask of the host's ``Repairs``.
+/// A request from a part of a group to the host's ``Repairs``.
 enum RepairRequest: Equatable {
     /// A snapshot of this leader can't be made, or its files were refused.
     case verify
@@ -35,19 +35,19 @@ enum RepairRequest: Equatable {
 }
 
 final class Repairs: HostPart {
-    /// Nanoseconds between two looks at the replicas that wait for a repair.
+    /// Nanoseconds between two checks of the replicas that wait for a repair.
     private static let interval: UInt64 = 250_000_000
     /// A leader that can't send its files hands over again after this many nanoseconds, which double up to the maximum.
     private static let resignPauseMin: UInt64 = 1_000_000_000
     private static let resignPauseMax: UInt64 = 60_000_000_000
-    /// Nanoseconds for which a replica waits for a leader that can mend it before it asks for the operator, and repeats
-    /// that.
+    /// Nanoseconds for which a replica waits for a leader that can repair it before it asks for the operator. It asks
+    /// again at the same interval.
     private static let leaderlessTime: UInt64 = 10_000_000_000
     /// Nanoseconds after which a replica is rebuilt whose damaged log was not trimmed. A store's files cover no entry
     /// after its last command, and a full disk may prevent their flush.
     private static let trimTime: UInt64 = 10_000_000_000
 
-    /// A replica with trouble.
+    /// The state of a replica that needs a repair.
     private struct Case {
         weak var group: Group?
         /// When the damage was found.
@@ -61,7 +61,7 @@ final class Repairs: HostPart {
         var lackingBytes: UInt64?
         var nextRemoval: UInt64 = 0
         var leaderlessSince: UInt64?
-        /// Since when all voters of a damaged replica have been there, so that a whole one could have taken over.
+        /// Since when all voters of a damaged replica have been available, so that an intact one could have taken over.
         var attendedSince: UInt64?
     }
 
@@ -118,7 +118,7 @@ final class Repairs: HostPart {
         (self[group].damagedSince, nextCheck) = (now, now)
     }
 
-    /// Whether the store of a single node can be made anew from its own log.
+    /// Whether the store of a single node can be rebuilt from its own log.
     private func canReplay(_ group: Group) -> Bool {
         group.machine.replay == .everyEntry && group.log.file.firstIndex == 1
             && context.members.current.voters.count == 1
@@ -147,7 +147,8 @@ final class Repairs: HostPart {
             resign(from: group)
             return false
         }
-        // The read wakes a sleeping group. The leader's word counts once it has had time to hear from the others.
+        // The read wakes a sleeping group. The leader's statement that it can spare this replica counts only once the
+        // leader has had time to hear from the other members.
         if group.core.isAsleep || group.sparedAt + Self.interval < now {
             inbox.post(.read(group.id, ReadRequest(patience: Self.interval) { _ in }))
         }
@@ -183,13 +184,13 @@ final class Repairs: HostPart {
         guard now >= since + Self.leaderlessTime else { return }
         self[group].leaderlessSince = now
         let name = context.callbacks.nameOfGroup(group.id)
-        // This replica votes for each whole one that has its entries, so to accept a loss would change nothing.
+        // This replica votes for any intact replica that has its entries, so accepting a loss would change nothing.
         let hasNothingToAccept = group.core.lastEverHeld?.index == group.core.lastIndex
         context.diagnostics.report(
             .damagedReplica,
             hasNothingToAccept
                 ? "\(name) waits for an intact replica to lead it. Start all nodes with a replica, and read their "
-                + "logs. If all of them say this, no intact replica is left: restore a backup"
+                    + "logs. If all of them say this, no intact replica is left: restore a backup"
                 : "\(name) has no leader, and this replica may have lost entries that the others lack. Start all nodes "
                     + "with a replica. If it then has no leader either, those entries are gone: "
                     + context.callbacks.remedy(group.id, .acceptLoss(.log)))
@@ -201,7 +202,7 @@ final class Repairs: HostPart {
             return self[group].attendedSince = nil
         }
         guard self[group].attendedSince == nil else { return }
-        // The voter that has come back may be the whole one.
+        // The voter that has come back may be the intact one.
         (self[group].attendedSince, self[group].resignations, self[group].nextResignation) = (now, 0, now)
     }
 
@@ -214,7 +215,7 @@ final class Repairs: HostPart {
         context.diagnostics.report(.damagedReplica, "\(name) is damaged on this node; \(advice(forLastCopy: group))")
     }
 
-    /// What to do about a damaged leader that no follower can replace.
+    /// The advice to the operator about a damaged leader that no follower can replace.
     func advice(forLastCopy group: Group) -> String {
         let hasHeir = group.core.hasOtherCandidate
         return "no intact replica has all its entries: "
@@ -231,7 +232,7 @@ final class Repairs: HostPart {
             noteUnservedFollower(of: group)
             scrubber.suspect(group)
             self[group].refusedSnapshots += 1
-            // Whatever is wrong with these files, another member has others.
+            // Whatever is wrong with these files, another member has its own copy to send.
             if self[group].refusedSnapshots.isMultiple(of: 3), group.core.role == .leader { resign(from: group) }
         case .freeSpace(let bytes):
             guard self[group].lackingBytes == nil, now >= self[group].nextRemoval, let snapshots = group.snapshots

@@ -1,5 +1,5 @@
 // The small files of a replica that only a start reads: term and vote, members, manifests. A running replica has their
-// content in memory, so it mends them without a peer.
+// content in memory, so it repairs them without a peer.
 import SegmentedLog
 
 struct ReplicaMetadata: Sendable {
@@ -7,7 +7,7 @@ struct ReplicaMetadata: Sendable {
     private let hardState: HardStateFile
     private let store: any SnapshotStore
     private let members: MembershipHistory
-    /// The files of the node itself are mended with those of the controller.
+    /// The files of the node itself are repaired with those of the controller.
     private let mendNodeFiles: (@Sendable () throws -> [String])?
 
     /// Nil while a snapshot arrives, because it may replace the files at any time.

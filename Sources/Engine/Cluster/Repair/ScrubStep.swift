@@ -15,7 +15,7 @@ struct ScrubStep: Sendable {
     /// The bytes that the last step has read.
     private(set) var byteCount: Int = 0
     private(set) var finding: (part: ReplicaPart, reason: String)?
-    /// The files of metadata that the last step has mended.
+    /// The files of metadata that the last step has repaired.
     private(set) var mended: Result<[String], any Error> = .success([])
 
     /// - Parameter lastIndex: an entry that is committed and written, so that it can't be replaced.
@@ -23,7 +23,7 @@ struct ScrubStep: Sendable {
 
     var isLast: Bool { finding != nil || state == nil && nextIndex > lastIndex }
 
-    /// Reads on. Blocks.
+    /// Performs the next step of the scrub. Blocks.
     func next(_ log: SegmentedLog, _ store: any SnapshotStore, _ metadata: ReplicaMetadata?) -> ScrubStep {
         // A trim or a snapshot may replace a file in the middle of a read. Damage is still there the second time.
         var step = attempt(log, store)

@@ -1,14 +1,14 @@
-// Reads the node's replicas one after another, slowly and for good. Without it, damage to old data would be found only
-// when it is needed, and by then the other copies may be damaged too. One step runs at a time, as a snapshot task.
+// Reads the node's replicas one after another, slowly and without end. Without it, damage to old data would be found
+// only when it is needed, and by then the other copies may be damaged too. One step runs at a time, as a snapshot task.
 import Raft
 import SegmentedLog
 
 final class Scrubber: HostPart {
-    /// The rest after a pass is this many times as long as the pass.
+    /// The pause after a pass is this many times as long as the pass.
     private static let restFactor: UInt64 = 10
     /// The least bytes that a step counts as, for its seek.
     private static let stepBytesMin: Int = 64 << 10
-    /// Nanoseconds before a replica that was suspected is read ahead of its turn again.
+    /// Nanoseconds before a replica that was suspected may again be read ahead of the regular pass.
     private static let suspicionInterval: UInt64 = 60_000_000_000
 
     /// The scrub of one replica.
@@ -19,13 +19,14 @@ final class Scrubber: HostPart {
         let isUrgent: Bool
         let installCount: Int?
 
-        /// Whether a snapshot has replaced the files, so that the step's place means nothing. Its own were checked.
+        /// Whether a snapshot has replaced the files, so that the step's position is invalid. The snapshot's files were
+        /// checked on arrival.
         var isOutdated: Bool { group?.snapshots.map { $0.isInstalling || $0.installCount != installCount } ?? true }
     }
 
     let context: HostContext
     private let groups: GroupTable
-    /// The first one goes on next. Only the last one may be that of the pass.
+    /// The queued scrubs. The first one runs next. Only the last one may belong to the regular pass.
     private var jobs: [Job] = []
     private var isReading: Bool = false
     /// The times before which the next step of the pass, and the next urgent one, must not begin.

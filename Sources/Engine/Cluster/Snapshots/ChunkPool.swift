@@ -18,7 +18,7 @@ public final class ChunkPool: Sendable {
         fileprivate let start: Int
         fileprivate let count: Int
 
-        /// As many bytes as were asked for.
+        /// The slot's memory, with the size that was requested.
         var memory: UnsafeMutableRawBufferPointer {
             UnsafeMutableRawBufferPointer(start: slab.base + start, count: count)
         }

@@ -60,7 +60,7 @@ final class GroupSnapshots {
         sender.need(peers)
     }
 
-    /// Makes the next tick look for work, even if nothing was applied since the last one.
+    /// Makes the next tick check for work, even if nothing was applied since the last one.
     func wake() { (idleAt, nextTick) = (nil, 0) }
 
     /// Drives the transfers' timers and the trimmer.

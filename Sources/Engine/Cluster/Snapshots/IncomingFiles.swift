@@ -69,7 +69,7 @@ final class IncomingFiles: Sendable {
     // MARK: before and after
 
     /// Prepares the folder and keeps data from an earlier attempt at the same checkpoint. Returns the bytes present of
-    /// each file. Fails, keeping that data, if the disk has no room for the rest.
+    /// each file. Fails, keeping that data, if the disk lacks free space for the rest.
     func prepare() throws(SnapshotFailure) -> [UInt64] {
         let sizes = try guarded { () throws(FileIOError) in
             try removeOthers()
@@ -227,7 +227,8 @@ final class IncomingFiles: Sendable {
         }
         guard !isClosed else {
             throw FileIOError(
-                operation: .open, path: path(number), reason: .other, detail: "another snapshot transfer has replaced this one")
+                operation: .open, path: path(number), reason: .other,
+                detail: "another snapshot transfer has replaced this one")
         }
         let caching = isDirectPossible ? caching : .buffered
         if let known, known.caching == caching { return known }

@@ -10,7 +10,7 @@ struct SnapshotSource {
     let counters: SnapshotCounters
 }
 
-/// What has to be done after a step of a transfer.
+/// The actions that `GroupSnapshots` must carry out after a step of a transfer.
 struct SnapshotEffects {
     var messages: [(peer: NodeID, message: SnapshotMessage)] = []
     var tasks: [SnapshotTask] = []

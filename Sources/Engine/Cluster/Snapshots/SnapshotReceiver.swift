@@ -186,7 +186,8 @@ struct SnapshotReceiver {
         self.incoming = nil
         leftoversSince = now
         say(
-            .finished(index: isKnown ? incoming.manifest.point.index : 0, reason: "the receiver does not need this snapshot"),
+            .finished(
+                index: isKnown ? incoming.manifest.point.index : 0, reason: "the receiver does not need this snapshot"),
             incoming.transfer, incoming.peer, into: &effects)
     }
 

@@ -24,11 +24,12 @@ struct SnapshotSender {
 
     /// Retry intervals for which a refused checkpoint is offered again. After them, the leader makes a new one.
     private static let refusedIntervalsMax: UInt64 = 5
-    /// How a member of any version says that it has refused the content of files, and not for a reason of its own.
+    /// The phrases by which a member of any version says that the files' content was bad. Any other refusal has a cause
+    /// on that member.
     private static let wordsOfBadFiles: [String] = ["does not match the manifest", "the received files are refused"]
 
     private let source: SnapshotSource
-    /// Members that wait for their turn.
+    /// Members that wait for their transfer to begin.
     private var waiting: [NodeID] = []
     private var transfer: OutgoingSnapshot? {
         didSet {

@@ -72,7 +72,7 @@ package protocol ScrubbedSnapshotStore: SnapshotStore {
     /// - Returns: the bytes read; nil if all files were read, or if they can't be read now.
     /// - Throws: only for damage.
     func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int?
-    /// Checks the small files that only a start reads, and writes the damaged ones anew from memory. Blocks.
+    /// Checks the small files that only a start reads, and rewrites the damaged ones from memory. Blocks.
     /// - Returns: their paths.
     func mendMetadata() throws -> [String]
 }
@@ -98,7 +98,7 @@ public struct SnapshotCheckpoint: Hashable, Sendable {
 
 /// An error of a snapshot task.
 public struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
-    /// A sentence that gives the cause.
+    /// A message that gives the cause.
     public var description: String
     /// The bytes that the disk lacks for a snapshot, if that is the cause.
     var lackingBytes: UInt64?

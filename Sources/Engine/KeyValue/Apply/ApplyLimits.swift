@@ -1,5 +1,6 @@
-// Bounds of what applying one entry may cost. They decide what is applied, so they are the same on every replica, and
-// they count rows and bytes, never time. Docs/Limits.md lists those that users meet.
+// Bounds on the cost of applying one entry. They decide which commands are applied, so they are the same on every
+// replica, and they count rows and bytes, never time. This file is the reference for all of them. Docs/Limits.md lists
+// only the bounds that users meet.
 
 /// Rows and bytes that are read from the store or written to it.
 struct Work: Hashable, Sendable {

@@ -1,4 +1,4 @@
-// An entry defers the commands for which it has no room, and their proposer sends them again. A connection's later
+// An entry defers the commands for which it has no capacity, and their proposer sends them again. A connection's later
 // writes may be in the log already, and must never apply first. So they form a chain, and a deferral breaks it for good
 // (Docs/Decisions/0021-chains-of-writes.md).
 import Base
@@ -34,7 +34,9 @@ struct ChainTable {
         guard let row = try store.get(Self.key) else { return }
         var reader = ByteReader(row[...])
         for slot in breaks.indices {
-            guard let number = reader.read(UInt64.self) else { throw .damagedRow("the row that orders pipelined writes") }
+            guard let number = reader.read(UInt64.self) else {
+                throw .damagedRow("the row that orders pipelined writes")
+            }
             breaks[slot] = number
             newestBreak = max(newestBreak, number)
         }
@@ -66,7 +68,7 @@ extension CommandAnswer {
     /// A deferral outside a chain. Its text must never change, because members of other versions send it too.
     package static let crowdedOut: RequestError = .unavailable(
         "large requests that arrived together with this one left no room for it; send it again")
-    /// The same for a request that its session has applied before.
+    /// A deferral of the answer to a request that its session has applied before. Its text must never change either.
     static let answerCrowdedOut: RequestError = .unknown("there was no room for its answer; send it again")
 
     /// Nil unless the command changed nothing and must be proposed again. Then the newest break, or 0 outside a chain.

@@ -3,7 +3,7 @@
 
 /// The keys as the running command sees them.
 final class CommandWriter: KeyspaceWriter {
-    /// What the command does to one key.
+    /// The command's change to one key.
     struct Change {
         let key: [UInt8]
         /// The record before the command; nil if there was none or it was not read. Without history it has no value.
@@ -27,12 +27,13 @@ final class CommandWriter: KeyspaceWriter {
     private var base: StoredKeyspace<EntryRows>
     private var now: Int64 = .min
     private var limits: ApplyLimits = ApplyLimits()
-    /// Empty while there are few changes. Only looked up.
+    /// The position of each key in `changes`; empty while there are few. It is never iterated, so hash order has no
+    /// effect.
     private var places: [[UInt8]: Int] = [:]
     private var byKey: WritesByKey = WritesByKey()
     /// The last record that was read from `base`, which a write often follows.
     private var lastRead: (key: [UInt8], record: KeyRecord?)?
-    /// An estimate of what the changes add to the batch.
+    /// An estimate of the bytes that the changes add to the batch.
     private var bytesWritten: Int = 0
     /// The bytes of the previous values in `changes`.
     private var previousBytes: Int = 0
@@ -213,7 +214,7 @@ final class CommandWriter: KeyspaceWriter {
         for change in kept { add(change) }
         guard database == .zero else { return }
         hasOtherDatabases = false
-        // It is not counted, so that entries from before databases cost what they did.
+        // This read is not counted, so that entries which were written before databases existed keep their cost.
         _ = try rows.measure { () throws(KeyspaceError) in
             try rows.forEachRow(from: KeyDatabase.rows.from, to: KeyDatabase.rows.to) { (_, _) throws(KeyspaceError) in
                 hasOtherDatabases = true
@@ -228,7 +229,7 @@ final class CommandWriter: KeyspaceWriter {
         if isCleared || database != .zero || rows.userKeyCountMin - changes.count <= KeyspaceLimits.keysDeletedMax {
             cost = try rows.measure { () throws(KeyspaceError) in records = try fewRecords(in: database) }
         }
-        // One command pays it once, so that it can clear all databases.
+        // A command pays the fixed cost only once, so that it can clear all databases.
         if records == nil { cost = cleared.isEmpty ? limits.deletionStep : Work() }
         try rows.count(rows: cost.rowsRead, bytes: cost.bytesRead)
         return records
@@ -266,7 +267,8 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     private func add(_ change: consuming Change) {
-        // A plain deletion is never refused. Once the values before it fill the entry's history, the rest have no use.
+        // A plain deletion is never refused. Once the previous values exceed the entry's limit for history, the entry
+        // keeps no history, so further values are dropped.
         if !hasHistory || rows.limit == nil && previousBytes > limits.historyBatchBytes { change.dropPreviousValue() }
         previousBytes += change.previous?.value.count ?? 0
         bytesWritten +=
@@ -282,6 +284,6 @@ final class CommandWriter: KeyspaceWriter {
         throw .refused(.tooLarge("the request writes or replaces too much for one step of the log; split it"))
     }
 
-    /// What a change of a key counts besides its values.
+    /// The bytes that a change of a key counts, without its values.
     static func size(of key: some Collection<UInt8>) -> Int { key.count * rowsPerKey + overheadBytes }
 }

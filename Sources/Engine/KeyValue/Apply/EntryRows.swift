@@ -2,7 +2,7 @@
 // to the batch. Its index is built when somebody reads, so an entry of blind writes pays nothing for it.
 import Storage
 
-/// The rows of the entry that is being applied. It counts what is read.
+/// The rows of the entry that is being applied. It counts the rows and bytes that are read.
 final class EntryRows: RowSource {
     /// A put or a delete in the batch's bytes.
     private struct Write {
@@ -20,7 +20,7 @@ final class EntryRows: RowSource {
 
     /// The last write of each key, for the batch's bytes before `indexedBytes`.
     private var writes: [Write] = []
-    /// Only looked up, so the process's hash seed can't reach the rows.
+    /// This table is never iterated, so the process's hash seed can't affect the rows.
     private var placeByHash: [Int: Int] = [:]
     private var byKey: WritesByKey = WritesByKey()
     private var deletedSpans: [KeyspaceRows.Span] = []
@@ -38,7 +38,7 @@ final class EntryRows: RowSource {
         self.store = store
     }
 
-    /// What the entry has cost so far.
+    /// The work that the entry has done so far.
     var work: Work { Work(rowsRead: rowsRead, bytesRead: bytesRead, bytesWritten: batch.bytes.count) }
 
     /// The store's sequence of the batch's next operation.

@@ -1,12 +1,12 @@
 // Writes and sweeps the history. Each change stands in a `changes` row, and the record that it replaced in an `old`
-// row. The floor rises at once; sweeps then delete the rows below it, a few at a time.
+// row. The oldest revision rises at once; sweeps then delete the rows before it, a few at a time.
 import Storage
 
-/// What one entry has found out about the cluster time at which a sweep has work.
+/// The cluster time at which the next sweep is due, as far as one entry can tell.
 struct SweepNews {
-    /// Nil if there is no work in sight.
+    /// Nil if no sweep is expected.
     var time: UInt64?
-    /// Whether `time` replaces what was known. If not, the earlier of the two counts.
+    /// Whether `time` replaces the time that was known before. If not, the earlier of the two counts.
     var isComplete: Bool = false
 
     mutating func add(_ other: UInt64) { time = min(time ?? other, other) }
@@ -26,9 +26,9 @@ struct HistoryWriter {
     private static let keyBytesPerRow: Int = 256 << 10
     /// The keys of one revision must fit a row's value.
     private static let keyBytesMax: Int = StorageLimits.valueBytesMax / 2
-    /// What a change counts besides its keys and the old value.
+    /// The bytes that a change counts besides its keys and the old value.
     private static let overheadBytes: Int = 48
-    /// Rows may become this much too old, so that one sweep finds many.
+    /// Rows may exceed the age limit by this much, so that one sweep finds many.
     private static let delayMilliseconds: UInt64 = 10_000
 
     init(rows: EntryRows, limits: ApplyLimits) {
@@ -98,10 +98,10 @@ struct HistoryWriter {
         (pending, pendingKeyBytes, news) = (ChangesRow(time: 0), 0, SweepNews(isComplete: true))
     }
 
-    /// Raises the floor past the oldest rows that are beyond a limit, and deletes some rows below the floor.
+    /// Raises the oldest revision past the rows that exceed a limit, and deletes some of the rows before it.
     ///
-    /// The floor only rises to a revision that is itself too old. So each state that was the newest within the age
-    /// limit can be read, however long the store was idle before.
+    /// The oldest revision only rises to a revision that is itself too old. So each state that was the newest within
+    /// the age limit can be read, however long the store was idle before.
     mutating func sweep(state: inout KeyspaceState) throws(KeyspaceError) {
         flush(state: &state)
         news = SweepNews(isComplete: true)
@@ -125,7 +125,7 @@ struct HistoryWriter {
             passed.append(row)
             bytes -= min(bytes, row.bytes)
             changeCount += row.changes.count
-            // The last row may be the one at the floor, which stays.
+            // The last row may be the one with the oldest revision, which stays.
             let isLarge =
                 changeCount >= limits.changesPerStep || rows.work.bytesRead - start >= Self.keyBytesPerRow
             if isLarge, passed.count > 1 { next = 0 }

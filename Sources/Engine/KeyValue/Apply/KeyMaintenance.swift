@@ -1,8 +1,8 @@
-// Commands that nodes propose by themselves, so that time passes in the log. Each is a request to look: the state
-// machine checks it against the rows and the entry's stamp, so a late or repeated one does no harm.
+// Commands that nodes propose by themselves, so that time passes in the log. Each is only a hint: the state machine
+// checks it against the rows and the entry's stamp, so a late or repeated one does no harm.
 import Base
 
-/// A step of the store's own housekeeping. Each does a bounded amount of work.
+/// A step of the store's own maintenance. Each does a bounded amount of work.
 enum KeyMaintenance: Hashable, Sendable {
     /// Only brings the leader's clocks into the log.
     case tick
@@ -10,7 +10,7 @@ enum KeyMaintenance: Hashable, Sendable {
     case expire([DueKey])
     /// Ends a lease whose time has passed, unless it was renewed after the renewal that is named.
     case expireLease(id: Int64, renewal: UInt64)
-    /// Raises the floor of a history that is too large or too old, and deletes rows below the floor.
+    /// Raises the oldest revision of a history that is too large or too old, and deletes rows before that revision.
     case sweepHistory
     /// Deletes those of the `due` rows that their keys no longer need.
     case dropDeadlines([DueKey])

@@ -5,9 +5,9 @@ import Storage
 /// The keys while one entry is applied.
 struct KeyspaceEntry {
     private(set) var state: KeyspaceState
-    /// For the watches.
+    /// The entry's changes, for the watches.
     private(set) var events: ChangeList
-    /// For ``KeyspaceStatus``, in order.
+    /// The entry's changes to leases, in order, for ``KeyspaceStatus``.
     private(set) var changedLeases: [LeaseChange] = []
     /// The `due` rows that the entry has written.
     private(set) var deadlineCount: UInt64 = 0
@@ -41,7 +41,7 @@ struct KeyspaceEntry {
         events = ChangeList(after: state.revision, reserving: eventBytes + 16)
     }
 
-    /// What the entry has found out about the next sweep of the history.
+    /// When the next sweep of the history is due, as far as this entry can tell.
     var sweepNews: SweepNews { history.news }
 
     /// Ends the entry. The caller writes ``state``.
@@ -98,20 +98,21 @@ struct KeyspaceEntry {
         events.put(key: key, value: value, revision: state.revision, deadline: deadline)
     }
 
-    /// Gives what `body` changes in the writer one revision.
+    /// Runs `body`, and commits its changes to the writer under one revision.
     mutating func edit(_ body: (_ now: Int64) throws(KeyspaceError) -> Void) throws(KeyspaceError) {
         begin()
         try body(now)
         commit()
     }
 
-    /// What a leader never proposes.
+    /// The error for a plain write that a leader's validation would have refused, such as a reserved key or the
+    /// deletion of a range. The entry is then skipped.
     static var forbidden: KeyspaceError { .refused(.invalid("the write is not allowed")) }
 
     // MARK: requests
 
     /// Performs a request, and returns its encoded answer.
-    /// - Returns: nil if the entry has no room left for the request or its answer. No live key has changed then.
+    /// - Returns: nil if the entry has no capacity left for the request or its answer. No live key has changed then.
     mutating func perform(
         _ request: KeyspaceRequest, countsValuesOnce: Bool, answerCapacity: Int
     ) throws(KeyspaceError) -> (revision: UInt64, bytes: [UInt8])? {
@@ -198,7 +199,7 @@ struct KeyspaceEntry {
 
     /// Returns the entry's Unix time.
     mutating func perform(_ maintenance: KeyMaintenance) throws(KeyspaceError) -> UInt64 {
-        // Whoever proposed it sees that it is still needed, and proposes it again.
+        // A full entry skips maintenance. The proposer sees that it is still needed, and proposes it again.
         guard !rows.work.exceeds(limits.entry + limits.entry) else { return UInt64(bitPattern: now) }
         begin()
         switch maintenance {
@@ -345,7 +346,7 @@ struct KeyspaceEntry {
         events.interrupt(at: state.revision)
     }
 
-    /// Takes an empty revision for the floor, whose events must all be known.
+    /// Begins the history with a revision without changes, because all events of the oldest revision must be known.
     private mutating func startHistoryAgain() {
         state.revision += 1
         history.raiseOldestRevision(to: state.revision, state: &state)

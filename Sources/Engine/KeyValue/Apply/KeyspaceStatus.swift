@@ -1,12 +1,13 @@
-// What readers, the keeper and the leader's stamps need to know of the keys, without a read of the store. The machine
-// updates it after each entry, and rebuilds it from the rows at a start and after a snapshot. Applying never reads it.
+// A summary of the keys in memory, so that readers, the keeper and the leader's stamps need not read the store. The
+// machine updates it after each entry, and rebuilds it from the rows at a start and after a snapshot. Applying never
+// reads it.
 import ReplicatedStore
 package import Storage
 import Synchronization
 
 /// The state of one node's keys. Any thread may use it.
 package final class KeyspaceStatus: Sendable {
-    /// What the status is rebuilt from.
+    /// The stored state from which the status is rebuilt.
     struct Stored: Sendable {
         /// The last entry that the store had applied.
         let index: UInt64
@@ -115,7 +116,7 @@ package final class KeyspaceStatus: Sendable {
     /// The `due` rows that this node has written since it started.
     var deadlinesWritten: UInt64 { shared.withLock { $0.deadlinesWritten } }
 
-    /// The cluster time from which ``Maintenance/sweepHistory`` may have work; nil if none is in sight.
+    /// The cluster time from which ``Maintenance/sweepHistory`` may have work; nil if no sweep is expected.
     var nextSweep: UInt64? { shared.withLock { $0.nextSweep } }
 
     /// The commands that end the leases which are over at a cluster time, the oldest first.
@@ -140,7 +141,7 @@ package final class KeyspaceStatus: Sendable {
 
     func publish(marker: UInt64) { knownMarker.store(marker, ordering: .releasing) }
 
-    /// What ``learnMarker(from:)`` read of the snapshot that ends at `index`.
+    /// Returns the state that ``learnMarker(from:)`` read from the snapshot that ends at `index`.
     func takeReceived(at index: UInt64) -> Stored? {
         shared.withLock { $0.received.take() }.flatMap { $0.index == index ? $0 : nil }
     }
@@ -158,7 +159,8 @@ package final class KeyspaceStatus: Sendable {
 
     func update(to state: KeyspaceState, leases: [LeaseChange], sweep: SweepNews, deadlines: UInt64) {
         shared.withLock { shared in
-            assert(state.oldestRevision >= shared.state?.oldestRevision ?? 0, "an entry never lowers the oldest revision")
+            assert(
+                state.oldestRevision >= shared.state?.oldestRevision ?? 0, "an entry never lowers the oldest revision")
             assert(state.clusterTime >= shared.state?.clusterTime ?? 0, "the time of leases never goes back")
             shared.state = state
             shared.deadlinesWritten &+= deadlines

@@ -2,7 +2,7 @@
 // until an entry ends it. If its keys are too many for one command, it is marked as ending and goes in several steps.
 import Storage
 
-/// What a command did to a lease.
+/// A command's change to a lease.
 enum LeaseChange {
     case stored(LeaseRow)
     case ended(id: Int64)

@@ -1,5 +1,5 @@
 // A put that reads nothing leaves the `due` row of the record that it replaces, and so may a later deletion. The LSM
-// keeps such rows on disk until they are due. The hash log would keep them in memory, so its leader looks for them.
+// keeps such rows on disk until they are due. The hash log would keep them in memory, so its leader searches for them.
 
 /// Walks all `due` rows in small steps, once enough keys have changed. Times are in nanoseconds.
 struct DeadlineSweep {
@@ -19,7 +19,8 @@ struct DeadlineSweep {
 
     func isDue(at current: UInt64, now: UInt64) -> Bool {
         guard now >= restUntil, position != nil || current != revision else { return false }
-        // So the cost for each change does not grow with the number of deadlines.
+        // Wait for changes in proportion to the kept rows, so that the cost per change does not grow with the number of
+        // deadlines.
         return position != nil || current &- revision > keptCount / 4 || now - restUntil >= Self.pauses.upperBound
     }
 

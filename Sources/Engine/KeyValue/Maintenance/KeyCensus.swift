@@ -37,7 +37,7 @@ package final class KeyCensus: Sendable {
         var isCounting: Bool = false
         /// 0 while the store is small.
         var restUntil: UInt64 = 0
-        /// They asked while a count ran, which may miss their writes. Each connection has at most one here.
+        /// The callers that asked during a count, which may miss their writes. Each connection has at most one here.
         var waiting: [@Sendable () -> Void] = []
     }
 
@@ -50,7 +50,7 @@ package final class KeyCensus: Sendable {
         (self.store, self.executor, self.wallClock) = (store, executor, wallClock)
     }
 
-    /// By the number of the database; nil until a count has ended.
+    /// The newest counts, indexed by database number; nil until a count has ended.
     package var latest: [Count]? { state.withLock { $0.latest } }
 
     /// Counts again unless the store rests. For a store that is known to be large, it completes at once.

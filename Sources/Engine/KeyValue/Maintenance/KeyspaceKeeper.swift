@@ -1,6 +1,6 @@
-// Proposes what time asks of the keys: the end of keys and leases, ticks while leases exist, and sweeps of the history.
-// Only the leader's keeper acts, with one proposal at a time. While nothing is due it proposes nothing, so the group
-// sleeps.
+// Proposes the maintenance that becomes due with time: the expiry of keys and leases, ticks while leases exist, and
+// sweeps of the history. Only the leader's keeper acts, with one proposal at a time. While nothing is due it proposes
+// nothing, so the group sleeps.
 package import Cluster
 import Raft
 import Storage
@@ -8,7 +8,7 @@ import Synchronization
 
 /// The maintenance of one node's keys with revisions.
 package final class KeyspaceKeeper: Sendable {
-    /// Nanoseconds between two looks while nothing is due.
+    /// Nanoseconds between two checks while nothing is due.
     static let idleInterval: UInt64 = 100_000_000
     /// The shortest wait for a proposal's answer.
     static let answerInterval: UInt64 = 250_000
@@ -92,7 +92,7 @@ package final class KeyspaceKeeper: Sendable {
         let time = service.wallClock()
         var due: [DueKey]?
         if let first = keyspace.firstDue, first.deadline < time, let store = service.store {
-            // A read that fails is repeated at the next look. Meanwhile the metric of the delay grows.
+            // A read that fails is repeated at the next check. Meanwhile the metric of the delay grows.
             due = try? StoredKeyspace(rows: StoreRows(store))?.dueKeys(before: time, limit: limit)
         }
         let (count, bytes): (Int, Int) = (due?.count ?? 0, due?.reduce(0) { $0 + $1.key.count } ?? 0)
@@ -131,7 +131,8 @@ package final class KeyspaceKeeper: Sendable {
         }
     }
 
-    /// The change has a proposal of its own, because a nearly full disk may refuse it.
+    /// Proposes to turn history on or off, as the setting says. The change has a proposal of its own, because a nearly
+    /// full disk may refuse it.
     private func followHistorySetting(now: UInt64) {
         guard let history, history != (service.status.state?.hasHistory ?? false),
             state.withLock({ $0.nextHistoryChange <= now })

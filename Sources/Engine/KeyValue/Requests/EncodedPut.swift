@@ -4,7 +4,7 @@ import Storage
 
 /// A request that is exactly one valid ``BorrowedPut`` with a condition, where it lies in its entry.
 struct EncodedPut {
-    /// A larger one gains nothing by this form.
+    /// The largest put that is kept in this form. A larger one would gain nothing.
     private static let bytesMax: Int = 64 * 1024
 
     let bytes: ArraySlice<UInt8>

@@ -62,7 +62,7 @@ extension TransactionStep {
 }
 
 extension KeyTransaction {
-    /// Whether only members with several databases can read it.
+    /// Whether the transaction names a database, so that only members which support databases can read it.
     var namesDatabases: Bool {
         comparisons.contains { $0.database != .zero } || success.contains(where: \.namesDatabases)
             || failure.contains(where: \.namesDatabases)

@@ -61,20 +61,20 @@ package struct KeyComparison: Hashable, Sendable {
 /// When a key ends. A time that is not in the future ends it at once.
 package enum KeyExpiry: Hashable, Sendable {
     case never
-    /// As the key has it.
+    /// The key keeps its deadline.
     case unchanged
     /// Counted from the leader's clock.
     case after(milliseconds: Int64)
     case at(unixMilliseconds: Int64)
 }
 
-/// What must hold of a key for a step to change it.
+/// The condition under which a step changes a key.
 package enum KeyCondition: Hashable, Sendable {
     case always, absent, present
     case value([UInt8])
 }
 
-/// What must hold of a key's deadline for it to be replaced. No deadline counts as the latest.
+/// The conditions under which a key's deadline is replaced. No deadline counts as the latest.
 package struct ExpiryConditions: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
     package init(rawValue: UInt8) { self.rawValue = rawValue }
@@ -133,7 +133,7 @@ package struct RangeQuery: Hashable, Sendable {
     package var sortTarget: SortTarget = .key
     package var isDescending: Bool = false
     package var modRevisions: ClosedRange<UInt64> = 0...UInt64.max
-    /// A narrower one needs history.
+    /// A filter on the create revision. Any range but the full one needs history.
     package var createRevisions: ClosedRange<UInt64> = 0...UInt64.max
     /// Asks for a part of the first record's value, in place of the page. A transaction that goes through the log below
     /// feature level 7 gives the page anyway.
@@ -210,7 +210,7 @@ package enum StepFailure: UInt8, Sendable {
     case invalidExpiry
 }
 
-/// What one step gave.
+/// The result of one step.
 package enum StepResult: Hashable, Sendable {
     case range(RangePage)
     /// `previous` is given on request, also if the condition did not hold.

@@ -44,10 +44,11 @@ struct KeyspaceFieldReader {
     struct Malformed: Error {}
 
     private var rest: ArraySlice<UInt8>
-    /// The comparisons, steps or results that may still follow. They take far more room in memory than encoded.
+    /// The comparisons, steps or results that may still follow. They take far more space in memory than in their
+    /// encoding.
     private var partsLeft: Int = KeyspaceLimits.stepsMax
 
-    /// What `body` reads; nil if it fails or leaves bytes over.
+    /// Returns the value that `body` reads; nil if it fails or leaves bytes over.
     static func whole<Value>(
         _ bytes: ArraySlice<UInt8>, _ body: (inout KeyspaceFieldReader) throws -> Value
     ) -> Value? {
@@ -56,7 +57,7 @@ struct KeyspaceFieldReader {
         return value
     }
 
-    /// What `body` reads from the first bytes; nil if it fails.
+    /// Returns the value that `body` reads from the first bytes; nil if it fails.
     static func beginning<Value>(
         of bytes: ArraySlice<UInt8>, _ body: (inout KeyspaceFieldReader) throws -> Value
     ) -> Value? {

@@ -1,4 +1,4 @@
-// What a client is told when its request or watch is refused.
+// The message that a client gets when its request or watch is refused.
 
 extension KeyspaceRefusal: CustomStringConvertible {
     package var description: String {

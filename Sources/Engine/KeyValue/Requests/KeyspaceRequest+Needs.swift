@@ -1,4 +1,4 @@
-// What a request needs: the log, the order of keys, reads of the store, memory, permissions. Both branches of a
+// Tells what a request needs: the log, the order of keys, reads of the store, memory, permissions. Both branches of a
 // transaction count, because nobody knows which one will run.
 import Cluster
 
@@ -73,7 +73,7 @@ extension KeyspaceRequest {
 
     /// The most that the numbers, flags and lengths of one comparison or step take when they are encoded.
     fileprivate static let fieldBytesMax: Int = 80
-    /// What a ``ValuePart`` adds to that.
+    /// The bytes that a ``ValuePart`` adds to `fieldBytesMax`.
     fileprivate static let partBytesMax: Int = 21
 
     /// The ranges that need permission. As with a plain increment, a write may learn how its own edit went.

@@ -1,4 +1,4 @@
-// Finds what is wrong with a request before it is proposed or evaluated, without looking at the store.
+// Validates a request before it is proposed or evaluated, without reading the store.
 import Cluster
 
 extension KeyspaceRequest {
@@ -104,7 +104,7 @@ extension KeyRange {
     }
 }
 
-/// The rules of plain writes, in their words.
+/// Checks a key and a value by the rules of plain writes, and uses the same messages.
 private func refusal(of key: [UInt8], value: [UInt8] = []) -> KeyspaceRefusal? {
     guard case .invalid(let code, let reason)? = KeyValueLimits.check(key: key, value: value) else { return nil }
     return code == .keyTooLong || code == .valueTooLong ? .tooLarge(reason) : .invalid(reason)

@@ -1,8 +1,8 @@
-// Requests about keys with revisions, and their answers. What the state machine refuses is an answer like any other, so
-// that sessions keep it; a `RequestError` says that a request did not get through.
+// Requests about keys with revisions, and their answers. A refusal by the state machine is an answer like any other, so
+// sessions store it, with its text; a `RequestError` says that a request did not get through.
 package import Storage
 
-/// What a client can ask of keys with revisions.
+/// A client's request about keys with revisions.
 package enum KeyspaceRequest: Hashable, Sendable {
     /// Gives `.transaction`. One that can't write is answered without the log.
     case transaction(KeyTransaction)
@@ -65,7 +65,7 @@ package struct KeyspaceAnswer: Hashable, Sendable {
 
 /// Why a request or a watch was refused. Its description says what to do.
 package enum KeyspaceRefusal: Hashable, Sendable {
-    /// The oldest revision that can still be read is `oldestRevision`.
+    /// The requested revision is no longer kept. `oldestRevision` is the first one that can still be read.
     case compacted(oldestRevision: UInt64)
     case futureRevision
     case historyIsOff
@@ -84,7 +84,7 @@ package enum KeyspaceRefusal: Hashable, Sendable {
     case exhausted(String)
 }
 
-/// What ends the evaluation of a request.
+/// An error that ends the evaluation of a request.
 package enum KeyspaceError: Error, Sendable {
     case refused(KeyspaceRefusal)
     case storage(StorageError)

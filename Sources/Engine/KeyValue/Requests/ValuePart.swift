@@ -1,6 +1,6 @@
 // Reads that need less than a whole value, with the meaning of Redis's STRLEN and GETRANGE.
 
-/// What a read wants of a value. A missing key has the empty value.
+/// The part of a value that a read asks for. A missing key has the empty value.
 package enum ValuePart: Hashable, Sendable {
     /// Gives `.number`.
     case length

@@ -86,7 +86,7 @@ package struct KeyspaceImport {
 /// Reads the result of an import in the way that a node will.
 package struct ImportedKeyspace {
     private static let pageBytes: Int = 1 << 20
-    /// What a record takes in memory besides its key and its value.
+    /// The bytes that a record takes in memory besides its key and its value.
     private static let recordBytes: Int = 128
 
     private let keys: StoredKeyspace<StoreRows>

@@ -1,5 +1,6 @@
 // The row that describes all keys of a store. Each entry that changes it writes it in the entry's batch, so a view has
-// the data, the revision and the floor of one moment. A store without this row has no headers and no derived rows.
+// the data, the newest revision and the oldest revision of the same moment. A store without this row has no headers and
+// no derived rows.
 package import Storage
 
 /// The replicated state of keys with revisions.

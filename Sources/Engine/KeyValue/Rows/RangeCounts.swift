@@ -16,7 +16,7 @@ final class RangeCounts: Sendable {
 
     /// The counts that are remembered. A new one replaces the oldest, whose keys must then be counted again.
     static let countsMax: Int = 64
-    /// Fewer keys are walked again.
+    /// A count of fewer keys is not remembered; those keys are walked again.
     static let keysMin: Int = 128
 
     /// A count is updated from at most this many bytes of changes for each of its keys. With more changes, walking the
@@ -29,7 +29,7 @@ final class RangeCounts: Sendable {
 
     init(following ring: ChangeRing? = nil) { self.ring = ring }
 
-    /// A count at `revision` with the same end, which begins as near before `from` as is known, or there.
+    /// Returns a known count at `revision` whose range has the same end, and begins at `from` or shortly before it.
     /// - Parameter oldestRevision: history has been on since this revision.
     func nearest(to from: [UInt8], end to: [UInt8]?, at revision: UInt64, oldestRevision: UInt64) -> Count? {
         let known = counts.withLock { counts in

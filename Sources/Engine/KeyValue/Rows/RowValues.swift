@@ -43,7 +43,7 @@ struct ChangesRow: Hashable, Sendable {
 
     /// The cluster time of the changes, in milliseconds.
     var time: UInt64
-    /// What this row and the `old` rows of its changes count towards the history's limit.
+    /// The bytes that this row and the `old` rows of its changes count towards the history's limit.
     var bytes: UInt64 = 0
     var changes: [Change] = []
 

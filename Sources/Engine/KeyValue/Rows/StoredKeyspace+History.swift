@@ -16,7 +16,7 @@ extension StoredKeyspace {
     /// After this many `old` rows of one key, a seek passes the rest.
     private static var rowsSkippedMax: Int { 16 }
 
-    /// What was stored under a key at a revision.
+    /// The stored value of a key at a revision.
     func storedValue(of key: [UInt8], at revision: UInt64) throws(KeyspaceError) -> [UInt8]? {
         let newest = try rows.row(key)
         if let newest, newest.withUnsafeBytes({ existed($0, at: revision) }) { return newest }
@@ -112,7 +112,7 @@ extension StoredKeyspace {
     }
 
     /// The events of whole revisions from `first` through `last`. It stops after the revision in which the events reach
-    /// `bytesMax`, or in which it has looked at `changesMax` changes, so the batch may be empty and still not the last.
+    /// `bytesMax`, or in which it has examined `changesMax` changes, so the batch may be empty and still not the last.
     /// - Parameters:
     ///   - findsRecreations: a put that creates a key has the record that it replaced, even without `withPrevious`.
     ///   - index: has the changes that earlier calls have read, and gets those that this one reads.

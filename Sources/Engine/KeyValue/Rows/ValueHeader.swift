@@ -2,7 +2,7 @@
 // number that was chosen after all values without a header were written. See Docs/Formats/key-value-rows.md.
 import Storage
 
-/// What a record has besides its key and its value. Nothing here allocates.
+/// The fields of a record besides its key and its value. Nothing here allocates.
 package struct ValueHeader: Hashable, Sendable {
     var modRevision: UInt64
     /// 0 if it is unknown, and then so is `version`.

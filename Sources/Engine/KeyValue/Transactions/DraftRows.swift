@@ -1,7 +1,7 @@
 // The rows of a ``KeyDraft``: its changes, and the conditions under which its reads of the rows below would find the
 // same. A condition must cover all that a step has used of a read, and should cover no more.
 
-/// What the running steps use of the keys that they meet.
+/// The parts of the visited keys that the running steps use.
 enum DraftReading: Equatable {
     case records
     case existence
@@ -24,7 +24,7 @@ final class DraftRows: KeyspaceWriter {
         }
     }
 
-    /// Rows below that a walk has read, and that a condition covers for the same reading.
+    /// A range of stored rows that a walk has read. A condition already covers it for this kind of reading.
     private struct Walked {
         let from: [UInt8]
         let to: [UInt8]?
@@ -49,7 +49,7 @@ final class DraftRows: KeyspaceWriter {
     private(set) var shortLived: Set<[UInt8]> = []
     /// Each key as it was first read.
     private(set) var revisions: [[UInt8]: Read] = [:]
-    /// That no key has entered a range, or has left without being read.
+    /// The conditions that no key has entered a range, or has left it without being read.
     private(set) var conditions: [KeyComparison] = []
     private(set) var expired: [[UInt8]] = []
     private(set) var readCount: Int = 0
@@ -85,7 +85,7 @@ final class DraftRows: KeyspaceWriter {
 
     // MARK: reading
 
-    /// Says what the next steps use of the keys that they meet.
+    /// Sets the parts of the visited keys that the next steps use.
     func begin(_ next: DraftReading) { reading = next }
 
     func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {

@@ -50,7 +50,7 @@ package final class KeyDraft {
         return outcome
     }
 
-    /// What all steps use of the keys that they meet.
+    /// The parts of the visited keys that the transaction's steps use.
     private func reading(of transaction: KeyTransaction) -> DraftReading {
         guard transaction.comparisons.isEmpty, let first = transaction.success.first?.reading,
             transaction.success.allSatisfy({ $0.reading == first })
@@ -71,7 +71,7 @@ package final class KeyDraft {
     /// About the memory that the draft and its ``effects`` hold.
     package var memoryBytes: Int { rows.memoryBytes }
     package var hasReads: Bool { rows.readCount > 0 }
-    /// Whether all reads were of one moment. Then a draft without writes needs no condition.
+    /// Whether all reads saw the same state of the store. Then a draft without writes needs no condition.
     package var isOfOneMoment: Bool { rows.readCount <= 1 || isUnchanged() }
 
     /// The writes, on the condition that the reads would find the same.

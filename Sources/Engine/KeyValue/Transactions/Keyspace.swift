@@ -1,4 +1,5 @@
-// What a transaction needs of the keys. One evaluation serves reads from a view of the store and commands of the log.
+// The interfaces through which a transaction reads and writes keys. One evaluation serves reads from a view of the
+// store and commands of the log.
 
 /// The users' keys at one moment, each under the name of its row; see ``KeyDatabase``. An interval lies in the
 /// database of its first bound. Records past their deadline are shown like any other.

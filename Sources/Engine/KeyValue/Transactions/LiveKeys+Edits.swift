@@ -135,7 +135,7 @@ extension KeyExpiry {
         }
     }
 
-    /// Whether it names a time that is not in the future.
+    /// Whether the expiry names a time that is not in the future.
     fileprivate func isOver(at now: Int64) -> Bool {
         deadline(at: now, current: nil).map { $0 <= now } ?? false
     }

@@ -13,7 +13,7 @@ extension LiveKeys {
             return RangePage(records: records, count: query.content == .count || query.countsAll ? 1 : records.count)
         case .span(let from, let to):
             guard query.content != .count else { return RangePage(count: try count(from: from, to: to, at: revision)) }
-            // The key in `next` needs room too.
+            // The key in `next` needs space too.
             var builder = PageBuilder(query, capacity: capacity - KeyValueLimits.keyBytesMax - 64)
             let next: [UInt8]?
             let isAscending = query.sortTarget == .key && !query.isDescending

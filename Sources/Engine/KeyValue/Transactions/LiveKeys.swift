@@ -1,8 +1,8 @@
 // The keys as one transaction sees them: without the expired ones, and within the limits of its work. An expired key is
 // never just hidden, because a clock that goes back would bring it back. A command deletes it; a read reports it.
 //
-// With net counting, only the last value of a key counts as written, and a value counts as read only when it is fetched
-// or copied. Without it every step counts whole values, as entries below feature level 7 must.
+// With `countsValuesOnce`, the limits count only the last value of a key as written, and a value counts as read only
+// when it is fetched or copied. Without it every step counts whole values, as entries below feature level 7 must.
 
 struct LiveKeys<Keys: KeyspaceReader> {
     /// Where a transaction runs, if that changes its limits.
@@ -22,7 +22,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
     private let countsValuesOnce: Bool
     private let place: Place
     private var cache: RecordCache = RecordCache()
-    /// Where the keys lie that this type takes and gives. Only it turns them into rows.
+    /// The database of the keys that this type takes and returns. Only this type maps those keys to rows.
     private(set) var database: KeyDatabase = .zero
 
     init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64, countsValuesOnce: Bool, place: Place = .usual) {
@@ -42,7 +42,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
         place == .longRead ? KeyspaceLimits.keysDeletedMax : KeyspaceLimits.expiredKeysMax
     }
 
-    /// For the commands that are older than transactions, and that no limit refuses.
+    /// Lifts the limits, for the commands that predate transactions and are never refused as too large.
     mutating func liftLimits() { (readBytesLeft, deletedKeysLeft) = (.max, .max) }
 
     /// Goes on in another database, and returns the former one.
@@ -78,7 +78,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
         return nil
     }
 
-    /// Counts bytes that a step copies or fills, which the net size of its write may not show.
+    /// Counts bytes that a step copies or fills, because the final size of its write may not show that work.
     mutating func chargeCopy(bytes: Int) throws(KeyspaceError) {
         guard countsValuesOnce else { return }
         readBytesLeft -= bytes

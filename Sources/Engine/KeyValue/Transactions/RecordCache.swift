@@ -8,7 +8,7 @@ struct RecordCache {
     /// The bytes of the records that are kept. A full cache is emptied, so later steps read and count records again.
     private static let bytesMax: Int = 64 << 20
 
-    /// Only looked up.
+    /// This table is never iterated, so hash order has no effect.
     private var records: [[UInt8]: KeyRecord] = [:]
     private var keptBytes: Int = 0
     private var readBytes: Int = 0

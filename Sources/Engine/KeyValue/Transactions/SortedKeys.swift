@@ -4,7 +4,7 @@ import Base
 struct SortedKeys {
     private static let keysPerLeaf: Int = 256
 
-    /// None is empty.
+    /// The sorted arrays. None of them is empty.
     private var leaves: [[[UInt8]]] = []
 
     /// The first key that is not before `key`; with `isAfter`, the first one after it.

@@ -2,7 +2,7 @@
 // runs, unless a nested transaction asks to see earlier steps. The result depends only on the keys and the given time,
 // so every replica gets the same.
 
-/// What a read outside the log found.
+/// The result of a read outside the log.
 enum LocalRead {
     case answered(KeyspaceAnswer.Outcome)
     /// There is no answer until an entry of the log has deleted these keys.
@@ -46,7 +46,7 @@ private struct TransactionRun<Keys: KeyspaceReader> {
     private(set) var keys: LiveKeys<Keys>
     /// Whether the comparisons held, for each nested transaction that has yet to run, in the order of running.
     private var verdicts: ArraySlice<Bool> = []
-    /// What the results may still take, after the answer's own fields.
+    /// The bytes that the results may still take, after the answer's own fields.
     private var answerBytesLeft: Int = KeyspaceLimits.answerBytesMax - 64
 
     init(_ keys: LiveKeys<Keys>) { self.keys = keys }

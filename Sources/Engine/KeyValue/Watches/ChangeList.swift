@@ -12,7 +12,7 @@ struct ChangeList: Sendable {
         let revision: UInt64
         /// Valid during the visit.
         let key: UnsafeRawBufferPointer
-        /// For ``ChangeList/event(at:)``.
+        /// The change's position in the buffer, for ``ChangeList/event(at:)``.
         let offset: Int
         let byteCount: Int
         let kind: KeyEvent.Kind
@@ -131,7 +131,7 @@ struct ChangeList: Sendable {
         }
     }
 
-    /// Whether the revisions never fall, and end at or before `last`.
+    /// Whether the revisions never decrease, and end at or before `last`.
     func isOrdered(through last: UInt64) -> Bool {
         var previous = after
         return forEach { exchange(&previous, with: $0.revision) <= $0.revision } && previous <= last

@@ -10,7 +10,7 @@ package enum WatchLimits {
     package static let watchesMax: Int = 65_536
     /// The total bytes of the keys that name the ranges of all open watches. A further watch is refused as exhausted.
     package static let rangeBytesMax: Int = 16 * 1024 * 1024
-    /// What a watch holds in the hub and in its stream, beside three copies of its range.
+    /// The memory that a watch holds in the hub and in its stream, beside three copies of its range.
     static let bytesPerWatch: Int = 1024
     /// The bytes of changes that stay in memory, or three quarters of the share for changes if that is less. The oldest
     /// are dropped. A watch that needs them reads the history, or ends as compacted.
@@ -33,7 +33,7 @@ package final class ChangeRing: Sendable {
     /// Whole entries that follow each other.
     struct Slice {
         var lists: [ChangeList] = []
-        /// They have all changes from the requested revision through this one.
+        /// The entries have all changes from the requested revision through this one.
         var through: UInt64
     }
 
@@ -41,12 +41,12 @@ package final class ChangeRing: Sendable {
         var changes: ChangeList
         let through: UInt64
 
-        /// With the entry's place in the ring, and the allocator's header.
+        /// The entry's memory, including its place in the ring and the allocator's header.
         var byteCount: Int { changes.byteCount + 128 }
     }
 
     private struct State {
-        /// Those before `head` are dropped and empty.
+        /// The entries before `head` are dropped and empty.
         var entries: [Entry] = []
         var head: Int = 0
         var byteCount: Int = 0

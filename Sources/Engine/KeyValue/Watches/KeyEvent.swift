@@ -1,4 +1,4 @@
-// What a watch asks for, and what it is told.
+// The query of a watch, and the events that it receives.
 import Cluster
 
 /// One change of one key.
@@ -17,10 +17,10 @@ package struct KeyEvent: Hashable, Sendable {
         self.previous = previous
     }
 
-    /// Whether it is a put that begins a key's life. Only known with history.
+    /// Whether the event is a put that creates its key. Only known with history.
     package var isCreation: Bool { kind == .put && record.createRevision == record.modRevision }
 
-    /// Whether it creates a key that was deleted in the same revision, or had expired.
+    /// Whether the event creates a key that was deleted in the same revision, or had expired.
     fileprivate var isRecreation: Bool { isCreation && previous?.modRevision ?? .max < record.modRevision }
 
     /// The memory of the event in a list, with the headers of its arrays.

@@ -1,6 +1,7 @@
 // The order in which watchers read the stored history. A round first serves the watchers whose changes are in the
-// index, before it forgets them. Then one watcher reads new rows. In turns, that is the one that has waited longest, so
-// that nobody starves, and the one that is furthest behind, which so catches up with the others and joins them.
+// index, before the index drops them. Then one watcher reads new rows. Rounds alternate between two choices. One is the
+// watcher that has waited longest, so that nobody starves. The other is the watcher that is furthest behind, so that it
+// catches up with the others and shares their reads.
 
 /// The watchers that wait for the stored history. Each is given with its query from its next revision on.
 struct ReplayQueue: Sendable {

@@ -1,4 +1,5 @@
-// Gives watches the history in the store's rows. Each call reads one view, so floor and rows are of one moment.
+// Gives watches the history in the store's rows. Each call reads one view, so the oldest revision and the rows belong
+// to the same moment.
 package import Cluster
 package import Storage
 

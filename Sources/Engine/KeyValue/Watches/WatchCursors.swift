@@ -23,7 +23,7 @@ struct WatchCursors: Sendable {
         var end: WatchEnd?
 
         var isBehind: Bool { next <= lastMatch }
-        /// What the watcher has yet to get.
+        /// The query for the events that the watcher has not received yet.
         var remainder: WatchQuery {
             var rest = query
             rest.from = next
@@ -31,13 +31,14 @@ struct WatchCursors: Sendable {
         }
     }
 
-    /// What a watcher that is behind reads from the ring. Watchers with the same gap share one batch.
+    /// The events that a watcher which is behind reads from the ring. Watchers with the same gap share one batch.
     private struct Gap: Hashable {
         let query: WatchQuery
         let last: UInt64
     }
 
-    /// The bytes of the ring that one turn matches, and that it reads for one watcher and for all that are behind.
+    /// The bytes of the ring that one pass of the hub matches, and that it reads for one watcher and for all that are
+    /// behind.
     private static let sliceBytes: Int = 256 * 1024
     private static let catchUpBytesMax: Int = 8 * 1024 * 1024
     /// A search in one chunk of the index costs as much as reading this many bytes.
@@ -214,7 +215,8 @@ struct WatchCursors: Sendable {
             let first = cursor.next
             let chunk = passChunksWithoutChanges(&cursor, counting: &bytes)
             cursors[watcher]?.next = cursor.next
-            // If it read on, its new chunks would push those out of the index that the rest of the round needs.
+            // If this watcher read on, its new chunks would evict chunks from the index that the rest of the round
+            // needs.
             if cursor.next > first, chunk == nil, cursor.isBehind, cursor.next > ring.bounds.start, !round.isEmpty {
                 behind.append(watcher)
                 continue

@@ -1,6 +1,6 @@
-// Runs a node's watches. Requests of watchers and new changes are handled in turns, one turn at a time, on an executor.
-// The thread that applies entries only wakes it, and does not even that while nobody watches. History is read in tasks
-// of its own, so that the disk never delays the watchers that keep up.
+// Runs a node's watches. Requests of watchers and new changes are handled in passes, one pass at a time, on an
+// executor. The thread that applies entries only wakes the hub, and only while somebody watches. History is read in
+// tasks of its own, so that the disk never delays the watchers that keep up.
 package import Cluster
 import Synchronization
 
@@ -36,12 +36,12 @@ package final class WatchHub: Sendable {
         case replayed([UInt64], Result<WatchBatch, WatchEnd>)
     }
 
-    /// It holds at most one message of each kind for a watcher.
+    /// The messages for the next pass. It holds at most one message of each kind for a watcher.
     private struct Mailbox {
         var messages: [Message] = []
         var progress: Set<UInt64> = []
         var isPassDue: Bool = false
-        /// Something happened since the last turn began.
+        /// Whether anything has happened since the last pass began.
         var hasNews: Bool = false
         var isStopped: Bool = false
         var lastID: UInt64 = 0
@@ -63,10 +63,10 @@ package final class WatchHub: Sendable {
     private let history: any WatchHistory
     private let blocking: any BlockingExecutor
     private let matching: Matching
-    /// For the state of the open watches.
+    /// Counts the memory of the open watches.
     private let grant: MemoryGrant
     private let mailbox: Mutex<Mailbox> = Mutex(Mailbox())
-    /// Only turns take this lock, so nobody ever waits for it.
+    /// Only passes take this lock, so nobody ever waits for it.
     private let cursors: Mutex<WatchCursors>
 
     /// - Parameter matching: nil to match on `blocking`, where history is read.
@@ -176,9 +176,9 @@ package final class WatchHub: Sendable {
         }
     }
 
-    // MARK: Turns
+    // MARK: Passes
 
-    /// Changes the mailbox, and makes sure that a turn begins afterwards.
+    /// Changes the mailbox, and makes sure that a pass begins afterwards.
     private func post(_ change: (inout Mailbox) -> Void) {
         let wasDue = mailbox.withLock { mailbox in
             change(&mailbox)
@@ -191,7 +191,7 @@ package final class WatchHub: Sendable {
     private struct Pass: Sendable {
         var replies: [(WatchCursors.Completion, Result<WatchBatch, WatchEnd>)] = []
         var replays: [ReplayQueue.Replay] = []
-        /// Nil without watchers.
+        /// The revision through which changes are matched; nil without watchers.
         var matched: UInt64?
         var hasBacklog: Bool = false
         var wasInVain: Bool = false

@@ -4,7 +4,7 @@ import Synchronization
 
 /// Why a watch did not begin, or has ended.
 package enum WatchEnd: Error, Hashable, Sendable {
-    /// With `compacted`, the floor is the first revision from which a watch works.
+    /// With `compacted`, `oldestRevision` is the first revision from which a watch works.
     case refused(KeyspaceRefusal)
     /// This node can't serve the watch; another one may.
     case failed(RequestError)
