@@ -54,7 +54,7 @@ extension ProcessTests {
                 "LoadGen partitions --partitions 60 --duration 0.5 --no-write --debug-ok 2>&1", folder: folder.path,
                 seconds: Self.runSecondsMax)
             #expect(result.status == 0, "\(result.output)")
-            #expect(result.output.contains("60 partitions took a record each"), "\(result.output)")
+            #expect(result.output.contains("60 partitions each had a record"), "\(result.output)")
         }
     }
 }

@@ -45,7 +45,7 @@ extension ProcessTests {
             #expect([0, 99].contains(run.status), "\(run.output)\(run.errors)")
             let warnings = run.errors.split(separator: "\n").filter { $0.contains("the run goes on without it") }
             #expect(warnings.count == 1 && warnings[0].contains("the Pushgateway"), "\(warnings)")
-            #expect(run.errors.contains("removed what a run left that did not end by itself"), "\(run.errors)")
+            #expect(run.errors.contains("removed the leftovers of a killed run"), "\(run.errors)")
             #expect(run.errors.contains("This run writes topics that end with"), "\(run.errors)")
             #expect(run.output.contains("3 nodes, external · disk "), "\(run.output)")
             #expect(!run.output.contains("unknown ·") && run.output.contains(" · strata "), "\(run.output)")

@@ -27,7 +27,7 @@ package enum ChildRun {
     /// The first that fails ends them all.
     /// - Parameters:
     ///   - secondsMax: the time limit for all children together.
-    ///   - accepted: exit codes that are no failure.
+    ///   - accepted: exit codes that count as success.
     package static func together(
         _ executable: String, _ lines: [(arguments: [String], log: String)], secondsMax: Double,
         accepting accepted: Set<Int32> = [0], watch: (pid_t) -> Void = { _ in }

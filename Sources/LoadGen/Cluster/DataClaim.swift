@@ -20,7 +20,7 @@ package final class DataClaim {
     private static let endSeconds = 10.0
     private static let lockSeconds = 10.0
 
-    /// Clears up what dead runs left beside `folder`, then claims `folder`, which need not exist yet.
+    /// Removes the leftovers of dead runs beside `folder`, then claims `folder`, which need not exist yet.
     /// - Parameter keepsData: the data stays, even when the run is killed.
     package init(_ folder: String, keepsData: Bool = false) throws(LoadGenError) {
         let parent = URL(fileURLWithPath: folder).deletingLastPathComponent().path
@@ -37,7 +37,7 @@ package final class DataClaim {
         guard write(file, text, text.count) == text.count else {
             let reason = String(cString: strerror(errno))
             unlink(path)
-            throw .failed("can't write \(path): \(reason); make room, or run LoadGen in another folder")
+            throw .failed("can't write \(path): \(reason); free disk space, or run LoadGen in another folder")
         }
     }
 
@@ -94,7 +94,7 @@ package final class DataClaim {
             let ended = endProcesses(usingDataBelow: folder)
             try? FileManager.default.removeItem(atPath: folder)
             unlink(folder + ".log")
-            return "removed what a run left that did not end by itself: \(folder), \(ended) processes"
+            return "removed the leftovers of a killed run: \(folder), \(ended) processes"
         }
     }
 

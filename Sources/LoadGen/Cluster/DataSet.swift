@@ -1,5 +1,5 @@
-// The stopped nodes of a cluster whose keys are loaded. Runs start from copies, so the keys are written only once, and
-// no run sees what another wrote.
+// A data set: the folders of a stopped cluster whose keys are already loaded. Runs start from copies, so the keys are
+// written only once, and no run sees another run's writes.
 import Base
 import Foundation
 import Glibc
@@ -23,14 +23,14 @@ package struct DataSet: Hashable, Sendable {
 
     /// - Parameters:
     ///   - parent: holds a folder for each description.
-    ///   - description: all that shapes the stored data.
+    ///   - description: everything that affects the stored data.
     package init(in parent: String, description: String) {
         seed = Self.digest(description)
         folder = URL(fileURLWithPath: parent).appendingPathComponent(String(seed, radix: 16)).path
         self.description = description
     }
 
-    /// Stands for a text, also for one that may hold a secret.
+    /// A hash that can replace a text, also a text that may hold a secret.
     package static func digest(_ text: String) -> UInt64 { text.utf8.reduce(0) { SeededRandom.mix($0 &+ UInt64($1)) } }
 
     package var isStored: Bool { access(folder, F_OK) == 0 }
@@ -44,7 +44,8 @@ package struct DataSet: Hashable, Sendable {
         return manifest.ports
     }
 
-    /// Copies the folders of a stopped cluster. The set appears whole or not at all; of two at once, the first stays.
+    /// Copies the folders of a stopped cluster. The set appears whole or not at all. If two runs store it at once, the
+    /// first copy stays.
     package func store(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         let unfinished = "\(folder).\(getpid()).unfinished"
         defer { try? FileManager.default.removeItem(atPath: unfinished) }
@@ -73,7 +74,7 @@ package struct DataSet: Hashable, Sendable {
         } catch .failed(let reason) {
             throw .failed("the data set \(folder) could not be copied: \(reason)")
         }
-        // Its write-back must not fall into the window.
+        // The copy's write-back must not happen during the measured window.
         sync()
     }
 }

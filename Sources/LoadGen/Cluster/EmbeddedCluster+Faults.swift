@@ -51,7 +51,7 @@ extension EmbeddedCluster {
         case .graceful, .rollingRestart:
             let ended = nodes[index].process?.waitForExit(seconds: EmbeddedCluster.stopSeconds) ?? true
             guard ended else {
-                throw LoadGenError.cluster("\(nodes[index].name) did not end within its time after SIGTERM")
+                throw LoadGenError.cluster("\(nodes[index].name) did not exit in time after SIGTERM")
             }
             nodes[index].process = nil
             try start(index)

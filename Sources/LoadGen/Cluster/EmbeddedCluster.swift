@@ -18,10 +18,10 @@ package struct EmbeddedNode: Sendable {
     package var arguments: [String]
     /// A prefix of the command line, e.g. to enter a network namespace.
     var entry: [String] = []
-    /// Its wall clock, where that can be set.
+    /// The node's wall clock; nil if it can't be set.
     var clock: ClockShift?
     package var process: ChildProcess?
-    /// It lost its folder and asks to be added as a new member.
+    /// Whether the node lost its folder and asks to be added as a new member.
     var joins = false
     /// The node is paused, is shutting down or may die of a fault. It is not `reachable`, and its exit is not an error.
     var isDisturbed = false
@@ -48,7 +48,7 @@ package final class EmbeddedCluster {
         package var stoppedShare: Double = 0
         /// The delay in each direction of each link; needs the proxy.
         package var linkDelayMilliseconds: Int = 0
-        /// Those of an earlier cluster of the same size; nil for any free ones.
+        /// The ports of an earlier cluster of the same size; nil for any free ports.
         package var ports: [UInt16]?
 
         package init(
@@ -146,7 +146,7 @@ package final class EmbeddedCluster {
     func setClock(ahead seconds: Double, at index: Int) throws(LoadGenError) {
         guard let clock = nodes[index].clock else {
             throw LoadGenError.failed(
-                "the clock of \(nodes[index].name) can't be set: it was started with the true one")
+                "the clock of \(nodes[index].name) can't be set: it was started without a clock shift")
         }
         try clock.set(seconds: seconds)
     }
@@ -326,7 +326,7 @@ package final class EmbeddedCluster {
             MonotonicClock.sleep(seconds: 0.02)
         }
         throw LoadGenError.cluster(
-            "no leader within \(NumberText.fixed(seconds, 0)) s; the servers' last words:\n" + logTails())
+            "no leader within \(NumberText.fixed(seconds, 0)) s; the servers' logs end with:\n" + logTails())
     }
 
     /// Throws when a node that should run has ended.
@@ -339,7 +339,7 @@ package final class EmbeddedCluster {
             case .exited(let code): end = "exited with status \(code)"
             case .signalled(let signal): end = "was ended by signal \(signal)"
             }
-            throw LoadGenError.cluster("\(node.name) \(end); its last words:\n" + logTail(node))
+            throw LoadGenError.cluster("\(node.name) \(end); its log ends with:\n" + logTail(node))
         }
     }
 

@@ -89,6 +89,6 @@ package struct EmbeddedSecurity {
             MonotonicClock.sleep(seconds: pauseSeconds)
         }
         throw .cluster(
-            "\(method) \(path) failed (\(first ?? "no answer")); the servers' last words:\n" + cluster.logTails())
+            "\(method) \(path) failed (\(first ?? "no answer")); the servers' logs end with:\n" + cluster.logTails())
     }
 }

@@ -101,9 +101,9 @@ package final class Footprint: Sendable {
         for run in dead {
             do throws(LoadGenError) {
                 try remove(run.tag, run.keys)
-                say("removed what a run left that did not end by itself: topics and keys of \(run.tag)")
+                say("removed the leftovers of a killed run: topics and keys of \(run.tag)")
             } catch {
-                say("what a dead run left can't be removed now: \(error)")
+                say("the leftovers of a killed run can't be removed now: \(error)")
             }
         }
     }
@@ -215,7 +215,7 @@ package final class Footprint: Sendable {
         }
     }
 
-    /// Deletes a page of keys at a time, because one request may remove only so many.
+    /// Deletes a page of keys at a time, because one request may remove only a limited number.
     private static func deleteKeys(prefix: String, _ client: StrataClient) async throws {
         var options = KeyReadOptions(limit: namedKeysPerRequest)
         options.keysOnly = true

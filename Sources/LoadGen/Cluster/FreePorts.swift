@@ -6,8 +6,8 @@ import Synchronization
 
 package enum FreePorts {
     private static let lowest: UInt16 = 17_000
-    /// The most ports that this process keeps from others; beyond it, the oldest reservation ends. It is enough for the
-    /// largest cluster several times over, so the oldest belongs to a cluster that has ended.
+    /// The most ports that this process reserves; beyond that, the oldest reservation ends. The number is enough for
+    /// the largest cluster several times over, so the oldest reservation belongs to a cluster that has ended.
     private static let reservationsMax: Int = 256
     /// The sockets that hold this process's reservations, oldest first.
     private static let reservations: Mutex<[Int32]> = Mutex([])

@@ -9,7 +9,7 @@ import StrataClient
 package struct GeneratorMeetingPoint: Hashable, Sendable {
     /// Identifies one joint run of the generators. Each run needs a new name.
     package var name: String
-    /// How many meet.
+    /// The number of generators that meet.
     package var generators: Int
 
     package static let generatorsMax = 256
@@ -21,7 +21,7 @@ package struct GeneratorMeetingPoint: Hashable, Sendable {
         let parts = text.split(separator: "/", omittingEmptySubsequences: false)
         guard parts.count == 2, !parts[0].isEmpty, let count = Int(parts[1]), (2...Self.generatorsMax).contains(count)
         else {
-            throw .usage("'\(text)' is not a valid --meet; write a name for this run and how many meet: monday/4")
+            throw .usage("'\(text)' is not a valid --meet; write a run name and the number of generators: monday/4")
         }
         (name, generators) = (String(parts[0]), count)
     }

@@ -7,7 +7,7 @@ package import NIOHTTP1
 import NIOSSL
 import StrataClient
 
-/// What `/status` says.
+/// A node's answer to `/status`.
 package struct NodeReport: Decodable, Hashable, Sendable {
     var nodeId: String
     package var state: String
@@ -18,7 +18,7 @@ package struct NodeReport: Decodable, Hashable, Sendable {
     var isLeader: Bool
 }
 
-/// What `/cluster` says.
+/// A node's answer to `/cluster`.
 package struct MembersReport: Decodable, Hashable, Sendable {
     package struct Member: Decodable, Hashable, Sendable {
         package var name: String

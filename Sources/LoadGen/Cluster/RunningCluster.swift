@@ -30,8 +30,8 @@ package struct RunningCluster: Sendable {
 
     /// Asks the addresses one after another until a cluster answers. Blocks the main thread.
     /// - Parameters:
-    ///   - endpoints: of gRPC, HTTP or RESP listeners of any members.
-    ///   - resp: where all keys go; if empty, they go where the members say.
+    ///   - endpoints: the addresses of gRPC, HTTP or RESP listeners of any members.
+    ///   - resp: the addresses for all key requests; if empty, the members' advertised addresses are used.
     package init(endpoints: [String], resp: [SocketAddress]) throws(LoadGenError) {
         namedRESP = resp
         var problems: [String] = []
@@ -52,7 +52,8 @@ package struct RunningCluster: Sendable {
         throw .cluster("no cluster answers; is a Server running there? " + problems.joined(separator: "; "))
     }
 
-    /// Asks again until all members answer and the keys have a leader. When the time is over, any cluster will do.
+    /// Retries until all members answer and the keys have a leader. After `seconds`, it accepts any cluster that
+    /// answers.
     package static func awaited(
         endpoints: [String], resp: [SocketAddress], seconds: Double, say: (String) -> Void
     ) throws(LoadGenError) -> RunningCluster {
@@ -60,7 +61,7 @@ package struct RunningCluster: Sendable {
         var told = ""
         while ContinuousClock.now < deadline {
             var state = "no node answers"
-            // The last attempt reports the reason. Before it, even a name may be unknown yet.
+            // Only the last attempt reports its error. Before that, even a host name may not resolve yet.
             if let cluster = try? RunningCluster(endpoints: endpoints, resp: resp) {
                 let (count, size) = (cluster.members.count, cluster.members[0].clusterSize)
                 if count == size, cluster.members.contains(where: \.details.leadsKeys) { return cluster }

@@ -53,7 +53,7 @@ package struct StateHashes: Hashable, Sendable {
     private var reservedAgree: Bool { reserved.values.allSatisfy { $0.count == 1 } }
 
     package var summary: String {
-        guard isKnown else { return "no node gave one" }
+        guard isKnown else { return "no node returned a hash" }
         let states = byNode.keys.sorted().map { name in
             "\(name) "
                 + (byNode[name] ?? [:]).sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }

@@ -22,7 +22,7 @@ package final class ChildProcess: Sendable {
     private static let setpriv = "/usr/bin/setpriv"
     private static let padding = Mutex("")
 
-    /// Children that start from now on have this text in their environment. Nobody reads it: only its size counts.
+    /// Children that start from now on have this text in their environment. No child reads it: only its size matters.
     package static func pad(with text: String) { padding.withLock { $0 = text } }
 
     /// Starts `executable` with its output appended to `logPath`, in a process group of its own (so that Ctrl-C in the
@@ -40,7 +40,8 @@ package final class ChildProcess: Sendable {
         ChildProcess.alive.withLock { $0.append(pid) }
     }
 
-    /// Starts a program of the PATH, which exits with 127 if there is none. The caller reads and closes `output`.
+    /// Starts a program from the PATH. The child exits with 127 if there is no such program. The caller reads and
+    /// closes `output`.
     package static func reading(_ line: [String]) throws(LoadGenError) -> (process: ChildProcess, output: Int32) {
         var ends: [Int32] = [-1, -1]
         guard socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
@@ -122,7 +123,7 @@ package final class ChildProcess: Sendable {
         }
     }
 
-    /// Waits for the end.
+    /// Waits until the process exits.
     /// - Returns: false when it still runs after `seconds`.
     package func waitForExit(seconds: Double) -> Bool {
         let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)

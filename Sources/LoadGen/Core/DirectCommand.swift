@@ -1,4 +1,4 @@
-// What the entry point needs of a command that does not run the suite.
+// The interface between LoadGen's entry point and the commands that don't run the suite.
 
 /// A command that does all of its work itself.
 package protocol DirectCommand {

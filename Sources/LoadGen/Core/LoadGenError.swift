@@ -18,7 +18,7 @@ package enum LoadGenError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Returns a value from a module below, and turns that module's error into `failed`.
+    /// Evaluates a call into a lower module, and turns that module's error into `failed`.
     package static func wrapping<Value>(_ value: @autoclosure () throws -> Value) throws(LoadGenError) -> Value {
         do {
             return try value()
@@ -36,7 +36,7 @@ package enum LoadGenError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// What LoadGen tells its caller.
+/// LoadGen's exit codes.
 package enum ExitStatus: Int32 {
     case success = 0
     /// Any failure without a status of its own.
@@ -48,7 +48,7 @@ package enum ExitStatus: Int32 {
     case invalid = 4
     /// With `--fail-if-slower`, the comparison is too noisy or not valid.
     case undecided = 5
-    /// A --threshold was not kept, or a side is slower than `--fail-if-slower` allows.
+    /// A --threshold was missed, or a side is slower than `--fail-if-slower` allows.
     case thresholdMissed = 99
     case interrupted = 130
 }

@@ -15,7 +15,7 @@ struct FailoverPlan: Sendable {
     var recoverySeconds = 20.0
     var seed: UInt64
     var connectionsPerEndpoint = OfferedWrites.connectionsUsual
-    /// Counts the earlier rounds of the same trials, whose keys this one leaves alone.
+    /// The number of earlier rounds of the same trials. This round does not touch their keys.
     var round: UInt32 = 0
 
     static let writesPerSecondUsual: Double = 1000
@@ -196,7 +196,7 @@ struct FailoverScenario {
 
     var tooSlow: LoadGenError {
         .cluster(
-            "even without a fault the cluster does not take \(NumberText.rate(plan.writesPerSecond)) writes/s: the "
+            "even without a fault the cluster does not sustain \(NumberText.rate(plan.writesPerSecond)) writes/s: the "
                 + "machine is too busy or too slow (see doctor)")
     }
 

@@ -23,10 +23,10 @@ package struct GroupMemberCommand: ParsableCommand, DirectCommand {
     @Option(help: "The topic.")
     var topic: String
 
-    @Option(help: "Milliseconds that it may be silent.", typed: TypedOption.milliseconds)
+    @Option(help: "The member's session timeout, in milliseconds.", typed: TypedOption.milliseconds)
     var sessionMs: Int = 2_000
 
-    @Option(help: "Milliseconds for which it processes a record.", typed: TypedOption.milliseconds)
+    @Option(help: "The time to process one record, in milliseconds.", typed: TypedOption.milliseconds)
     var workMs: Int = 3
 
     @Flag(help: "Begin at the end of a topic that is new to the group.")

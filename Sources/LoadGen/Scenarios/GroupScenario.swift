@@ -1,6 +1,6 @@
-// Consumer groups: how soon a hundred members have divided a hundred partitions, and how many offsets they commit when
-// each commits every record that it reads. It uses the public client as a program would; all members are of one process
-// and one group, so one coordinator does all the work.
+// Measures consumer groups: how soon a hundred members have divided a hundred partitions, and how many offsets they
+// commit when each commits every record that it reads. It uses the public client as a program would. All members are in
+// one process and one group, so one coordinator does all the work.
 import ArgumentParser
 import Base
 import LabKit

@@ -1,5 +1,5 @@
-// Ingest: record batches to every partition of some topics at once, by gRPC or by Kafka's protocol. Every batch is
-// different and computed from its number; what was acknowledged goes into a ledger per partition.
+// The ingest load: record batches to every partition of some topics at once, over gRPC or Kafka's protocol. Every batch
+// is different and is computed from its number. Each partition has a ledger of its acknowledged batches.
 import Base
 import LabKit
 package import LoadCore
@@ -8,17 +8,17 @@ import StrataClient
 import UserInput
 
 struct IngestPlan: Sendable {
-    /// How the batches travel, and who makes the topics.
+    /// The protocol that carries the batches. It also decides which client creates the topics.
     enum Client: Sendable {
         case grpc, kafka
-        /// Brokers of which only Kafka's protocol is known.
+        /// Brokers of another system, which speak only Kafka's protocol.
         case foreignKafka
     }
 
     var endpoints: [String]
     /// The first topic's name. Further ones have a number before it.
     var topic: String
-    /// Each topic has this many.
+    /// The partitions of each topic.
     var partitions: UInt32 = 6
     var warmupSeconds: Double
     var windowSeconds: Double
@@ -35,7 +35,7 @@ struct IngestPlan: Sendable {
     var settings: [String: String] = [:]
     var shape: BatchShape = BatchShape(records: 1000)
     var acks: ProducerAcks = .quorum
-    /// Each partition has this many.
+    /// The batches in flight to each partition.
     var batchesInFlight: Int = 6
     /// The batches in flight to all partitions together, in place of `batchesInFlight`.
     var batchesInFlightInAll: Int?
@@ -43,11 +43,11 @@ struct IngestPlan: Sendable {
     var readers: Int = 0
     var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
 
-    /// In an open loop, each partition may have this many.
+    /// The batches in flight that an open loop allows for each partition.
     static let batchesInFlightPaced: Int = 16
     private static let topicsAtATime: Int = 32
 
-    /// Each has one batch in flight.
+    /// The clients of the load loop. Each client has one batch in flight.
     var clients: Int { batchesInFlightInAll ?? topicCount * Int(partitions) * batchesInFlight }
 
     var topics: [String] { (0..<topicCount).map { $0 == 0 ? topic : "t\($0)-\(topic)" } }
@@ -90,7 +90,7 @@ struct IngestPlan: Sendable {
         let until =
             readers == 0 ? "it is acknowledged" : readers == 1 ? "a reader has it" : "\(readers) readers have it"
         var title = parts.joined(separator: ", ")
-        title += isPaced ? "; latency is from when a batch is due until \(until)" : "; latency is a batch's"
+        title += isPaced ? "; latency is from when a batch is due until \(until)" : "; latency is per batch"
         if !isPaced, readers > 0 { title += ", until \(until)" }
         if isExisting { title += "; to an existing topic, not read back" }
         if let replicas { title += "; replicas: \(replicas)" }
@@ -161,14 +161,14 @@ struct IngestPlan: Sendable {
     }
 }
 
-/// The batches of all partitions. In a closed loop a client stays with one partition if each can have as many clients;
-/// else the partitions take turns. In an open loop each batch goes to a random one, so a partition that stands still
-/// soon holds up all, as it does in a producer's buffer.
+/// Writes the batches of all partitions. In a closed loop, each client stays with one partition if the clients divide
+/// evenly among the partitions; otherwise the partitions take turns. In an open loop, each batch goes to a random
+/// partition. A stalled partition then soon blocks all others, as it does in a producer's buffer.
 struct BatchWriter: LoopWorkload, Sendable {
     private(set) var logs: [TopicWire.Log]
     private(set) var ledgers: [IngestLedger]
     private(set) var failure: LoadGenError?
-    /// A partition takes no batch at all, so the load ends, and its row says why.
+    /// Set when a partition accepts no batch at all. The load then ends, and its row says why.
     private(set) var isExhausted: Bool = false
     private var nextBatch: [UInt64]
     private var current: [(log: Int, batch: UInt64)] = []
@@ -231,7 +231,7 @@ struct TopicLoad: Sendable {
     private var writer: BatchWriter
     private var trials: UInt64 = 0
 
-    /// Up to so many partitions, each producer looks for its own leader.
+    /// Up to this many partitions, each producer looks up its own leader.
     private static let lookupsMax: Int = 100
 
     /// Creates the topics.

@@ -17,7 +17,8 @@ enum IngestVerification {
         let client = try plan.connect(timeoutSeconds: timeoutSeconds)
         defer { try? Blocking.run { await client.close() } }
         let logs = plan.logs
-        // Of thousands of partitions each has little, and the time goes into waiting for its first answer.
+        // With thousands of partitions, each holds little data and most time is spent waiting for its first answer. So
+        // several partitions are read at once.
         let step = min(max(logs.count / 100, 1), 64)
         for first in stride(from: 0, to: logs.count, by: step) {
             try Interruption.check()

@@ -43,7 +43,7 @@ package struct KeyValuePlan: Sendable {
         return (0..<count).map { clients * $0 / count..<clients * ($0 + 1) / count }
     }
 
-    /// For a window that becomes a row.
+    /// A copy of the plan that keeps the results of an interrupted window. Use it for a window that becomes a row.
     var keepingWhatIsInterrupted: KeyValuePlan {
         var plan = self
         plan.onInterruption = .endWindow
@@ -111,7 +111,7 @@ package enum KeyValueScenario {
         var ledgers: [KeyValueLedger] { writers.map(\.ledger) }
     }
 
-    /// - Parameter earlier: the writers of an earlier window with the same clients, whose ledgers go on.
+    /// - Parameter earlier: the writers of an earlier window with the same clients. Their ledgers are continued.
     package static func write(
         _ plan: KeyValuePlan, codec: KeyValueCodec, continuing earlier: [KeyValueWriter] = [], live: LiveCounters
     ) throws(LoadGenError)

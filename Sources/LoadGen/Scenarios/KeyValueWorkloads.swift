@@ -87,7 +87,7 @@ package struct NewKeyWriter: LoopWorkload, Sendable {
     }
 }
 
-/// What reads found, compared with a ledger.
+/// The findings of reads that were compared with a ledger.
 package struct ReadFindings: Sendable {
     var checked: UInt64 = 0
     var lost: UInt64 = 0

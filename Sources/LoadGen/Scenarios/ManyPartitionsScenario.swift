@@ -22,7 +22,7 @@ package struct ManyPartitionsPlan: Sendable {
 }
 
 package struct ManyPartitionsOutcome: Sendable {
-    /// From the topic's creation until each partition has taken a record.
+    /// The time from the topic's creation until each partition has accepted a record.
     var creationSeconds = 0.0
     /// The busiest idle node's processor use, as a fraction of a core.
     var idleShare = 0.0
@@ -30,13 +30,13 @@ package struct ManyPartitionsOutcome: Sendable {
     var metricsSeries = 0
     /// Groups that the killed node led.
     var orphans = 0
-    /// From the kill until the others agree on a new leader of each group.
+    /// The time from the kill until the other nodes agree on a new leader of each group.
     var replacedSeconds = 0.0
-    /// From the start of the processes until each partition has taken a record.
+    /// The time from the start of the processes until each partition has accepted a record.
     package var startSeconds = 0.0
 }
 
-/// What a node's metrics say of its groups.
+/// The numbers of a node's groups, from its metrics.
 struct GroupCounts: Hashable {
     var groups = 0
     var led = 0
@@ -70,7 +70,7 @@ package struct ManyPartitionsScenario {
         var outcome = ManyPartitionsOutcome()
         progress.say("creating \(plan.partitions) partitions")
         outcome.creationSeconds = try create()
-        progress.say("each has taken a record after \(NumberText.fixed(outcome.creationSeconds, 2)) s")
+        progress.say("each partition has a record after \(NumberText.fixed(outcome.creationSeconds, 2)) s")
         try waitUntilQuiet()
         outcome.idleShare = try idleShares().max() ?? 0
         progress.say("quiet nodes use \(NumberText.fixed(outcome.idleShare * 100, 2)) % of a core at most")
@@ -85,7 +85,7 @@ package struct ManyPartitionsScenario {
         try cluster.startAll()
         outcome.startSeconds = try writeToAll(since: started)
         progress.say(
-            "all nodes killed and started: each partition has taken a record after "
+            "all nodes killed and started: each partition has accepted a record after "
                 + "\(NumberText.fixed(outcome.startSeconds, 2)) s")
         return outcome
     }
@@ -148,7 +148,7 @@ package struct ManyPartitionsScenario {
             if isSpread, counts.allSatisfy({ $0?.awake == 0 && $0?.leaderless == 0 }) { return }
             MonotonicClock.sleep(seconds: 0.25)
         }
-        throw LoadGenError.cluster("the nodes did not come to rest\n" + cluster.logTails())
+        throw LoadGenError.cluster("the nodes did not become idle with balanced leaders\n" + cluster.logTails())
     }
 
     /// Measures each idle node's processor use, as a fraction of a core.
@@ -171,7 +171,7 @@ package struct ManyPartitionsScenario {
         for _ in 0..<5 {
             let asked = MonotonicClock.now()
             guard let body = cluster.nodes[0].probe.get("/metrics", seconds: 5) else {
-                throw LoadGenError.cluster("\(cluster.nodes[0].name) does not answer for its metrics")
+                throw LoadGenError.cluster("\(cluster.nodes[0].name) does not answer /metrics")
             }
             seconds.append(MonotonicClock.seconds(from: asked, to: MonotonicClock.now()))
             series = String(decoding: body, as: UTF8.self).split(separator: "\n").count { !$0.hasPrefix("#") }

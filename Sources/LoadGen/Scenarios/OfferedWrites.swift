@@ -1,5 +1,5 @@
-// Writes at a steady rate to all nodes, made for faults. Each key is written once. After a refusal, an unknown outcome
-// or no answer, a write is tried on the next node, and its clock runs on.
+// Writes at a steady rate to all nodes, for runs with faults. Each key is written once. After a refusal, an unknown
+// outcome or no answer, a write is retried on the next node, and its latency includes all attempts.
 import LabKit
 package import LoadCore
 
@@ -11,14 +11,14 @@ package struct OfferedWrites: Sendable {
 
     package var loop: LoopPlan
     package var route: Route
-    /// One for each write. The load ends with them, or by its control.
+    /// One key for each write. The load ends when the keys run out, or when `control` stops it.
     private let keys: Range<UInt32>
     private let codec: KeyValueCodec
     package let control: LoopControl = LoopControl()
 
     package static let connectionsUsual: Int = 32
 
-    /// - Parameter connections: to each endpoint. Each carries one write at a time.
+    /// - Parameter connections: the number of connections to each endpoint. Each carries one write at a time.
     package init(
         _ endpoints: [SocketAddress], connections: Int = connectionsUsual, perSecond: Double, keys: Range<UInt32>,
         codec: KeyValueCodec

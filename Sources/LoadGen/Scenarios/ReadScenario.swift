@@ -1,5 +1,6 @@
-// Reading a topic from its beginning as fast as it comes: as records, decoded by the client and taken one by one, or as
-// raw batches of all partitions at once, whose checksums are checked and whose records stay packed.
+// Reads a topic from its beginning as fast as possible, in one of two forms. As records, the client decodes them and
+// delivers them one by one. As raw batches, all partitions are read at once; checksums are checked, and the records
+// stay packed.
 import Base
 import LabKit
 import LoadCore
@@ -12,7 +13,7 @@ struct ReadScenarioPlan: Sendable {
         case records, batches
     }
 
-    /// What was written.
+    /// The plan of the load that wrote the topic.
     var ingest: IngestPlan
     var form: Form
     /// Reading ends earlier at the topic's end.

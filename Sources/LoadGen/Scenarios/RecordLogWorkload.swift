@@ -52,7 +52,7 @@ final class RecordLogWorkload: Sendable {
     private static let lastReadTimeout = Duration.seconds(30)
 
     /// - Parameters:
-    ///   - topic: a new one.
+    ///   - topic: the name of a topic that does not exist yet.
     ///   - seconds: the run's length at most; a long one gets fewer records a second.
     ///   - deleteRetentionMilliseconds: nil for a topic that is not compacted.
     init(topic: String, seed: UInt64, seconds: Double, deleteRetentionMilliseconds: UInt64?) {
@@ -177,7 +177,8 @@ extension RecordLogWorkload {
         }
     }
 
-    /// Nil unless the topic is compacted. High keys are rare, so some values and tombstones stay the last for long.
+    /// Nil unless the topic is compacted. High keys are rare, so some values and tombstones remain the last of their
+    /// key for a long time.
     private func nextUpdate(_ random: inout SeededRandom) -> CompactedKeys.Update? {
         guard deleteRetentionMilliseconds != nil else { return nil }
         let bound = random.below(Self.keys) + 1
@@ -268,7 +269,7 @@ extension RecordLogWorkload {
         }
     }
 
-    /// - Returns: the offset behind the last record; nil when one can't be read.
+    /// - Returns: the offset after the last record; nil when one can't be read.
     private func take(_ message: IncomingBatches, of partition: Int, by reader: Reader) -> UInt64? {
         var found: [(offset: UInt64, value: LogChecker.Value)] = []
         var isReadable = true
@@ -336,7 +337,7 @@ enum RecordLogValue {
             header: record.headers.first?.value)
     }
 
-    /// What the checker compares. Bytes that are too short belong to no producer.
+    /// Returns the value that the checker compares. Bytes that are too short belong to no producer.
     private static func decode(key: [UInt8]?, value: [UInt8]?, header: [UInt8]?) -> LogChecker.Value {
         let bytes = value ?? header ?? []
         // Seeded anew in each process, which is enough: one process sees the whole history.

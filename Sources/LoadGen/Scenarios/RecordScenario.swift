@@ -1,5 +1,5 @@
-// Records one at a time, as an application writes them: many senders share one producer, each hands over one record,
-// waits until that record is stored, and goes on with the next. The producer adds no delay of its own; records that
+// Writes records one at a time, as an application does. Many senders share one producer. Each sender hands over one
+// record, waits until it is stored, and continues with the next. The producer adds no delay of its own; records that
 // wait for the same partition at the same moment travel together. Each record has its own receipt and fails by itself.
 import LabKit
 package import LoadCore

@@ -85,7 +85,7 @@ final class SessionWorkload: Sendable {
     }
 }
 
-/// What became of the increments.
+/// The outcomes of the increments.
 struct SessionVerdict: Hashable, Sendable {
     var acknowledged: Int64 = 0
     /// Increments that timed out or whose session ended. Each may have been applied once.

@@ -44,12 +44,12 @@ package struct SkipListScenario {
         }
     }
 
-    /// Enough passes to tell their scatter.
+    /// Enough passes to estimate their scatter.
     private static let passesMax: Int = 1000
 
     /// Measures the rows of the skip list.
     /// - Parameters:
-    ///   - allocator: the word of `--allocator`.
+    ///   - allocator: the value of `--allocator`.
     ///   - seconds: the least time of the random puts on the server's memtable, and of its random gets.
     ///   - isHeadlineOnly: measures only those two, and the time to free the memtable.
     package static func run(
@@ -92,7 +92,7 @@ package struct SkipListScenario {
         return [result("put", tally.puts), result("get", tally.gets)] + (hasIndex && isRandom ? [freeing(tally)] : [])
     }
 
-    /// Fills a new list, and reads it if the puts have had their time.
+    /// Fills a new list, and reads it if the puts have run for `seconds`.
     /// - Returns: the moment before the list is freed.
     private func fillOneList(
         puts: [UInt32], gets: [UInt32], _ tally: inout Tally, _ live: LiveCounters
@@ -118,7 +118,7 @@ package struct SkipListScenario {
         let before = ProcessFacts.residentBytes
         let list = try IndexedSkipList(capacity: capacity, source: try PageSource(allocator), seed: 1)
         try timeBatches(of: puts, value: value, into: list, &tally.puts, live)
-        guard list.hasWorkingIndex else { throw LoadGenError.failed("the skip list's hash index gave up") }
+        guard list.hasWorkingIndex else { throw LoadGenError.failed("the skip list's hash index stopped working") }
         if tally.frees.count == 0, let before, let after = ProcessFacts.residentBytes, after > before {
             tally.residentBytes = after - before
         }
@@ -166,7 +166,9 @@ package struct SkipListScenario {
         }
         timing.addPass(operations: done, seconds: MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
         live.add(ok: UInt64(done))
-        guard done == entries else { throw .failed("the skip list could \(operation) \(done) of \(entries) entries") }
+        guard done == entries else {
+            throw .failed("the skip list could \(operation) only \(done) of \(entries) entries")
+        }
     }
 
     /// Times only the inserts, because a server's batches arrive encoded.
@@ -188,7 +190,7 @@ package struct SkipListScenario {
             }
             let start = MonotonicClock.now()
             guard list.insert(batch, firstSequence: UInt64(first) + 1) else {
-                throw LoadGenError.failed("the skip list could put \(first) of \(entries) entries")
+                throw LoadGenError.failed("the skip list could put only \(first) of \(entries) entries")
             }
             seconds += MonotonicClock.seconds(from: start, to: MonotonicClock.now())
         }

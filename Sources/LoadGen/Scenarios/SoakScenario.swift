@@ -29,7 +29,7 @@ struct SoakPlan: Sendable {
     var spaceBytes: Int { retentionBytes + 3 * segmentBytes + 10 * bytesPerSecond / Int(partitions) }
 }
 
-/// What a node holds at one moment.
+/// The resources that a node uses at one moment.
 struct NodeHoldings: Hashable, Sendable {
     var memoryBytes: UInt64
     var openFiles: Int
@@ -63,7 +63,7 @@ struct NodeHoldings: Hashable, Sendable {
 struct SoakOutcome: Sendable {
     /// Samples by node, then by time.
     var samples: [[NodeHoldings]] = []
-    /// Those that were acknowledged, and that a reader got.
+    /// The number of records that were acknowledged and that a reader got.
     var records: UInt64 = 0
     /// The first offset that each partition still has.
     var starts: [UInt64] = []

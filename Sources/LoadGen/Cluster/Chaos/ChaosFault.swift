@@ -18,8 +18,8 @@ package enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     case partitionClosed = "partition-closed"
     /// Two nodes can't reach each other, and both reach the rest.
     case bridge
-    /// A node is cut off for long; soon after it is back, another one is, so that the healed links have to carry the
-    /// quorum.
+    /// A node is cut off for a long time. Soon after it is back, another node is cut off, so that the quorum needs the
+    /// healed links.
     case longCut = "long-cut"
     /// The traffic between a node and its peers is delayed.
     case slowLinks = "slow-links"
@@ -38,8 +38,8 @@ package enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     case diskLow = "disk-low"
     /// A bit of a file flips while the node is down.
     case bitFlip = "bit-flip"
-    /// The node is removed from the cluster, loses its folder, and is added as a new member: a dead follower, or the
-    /// leader while it leads.
+    /// The node is removed from the cluster, loses its folder, and is added as a new member. A follower is killed
+    /// first; a leader is removed while it leads.
     case replace
 
     /// Whether the fault delays, loses or closes traffic. Only the proxy network can do that.
@@ -53,7 +53,7 @@ package enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     /// Needs servers whose wall clock can be set.
     package var needsFalseClock: Bool { self == .clockBack || self == .clockForth }
 
-    /// How long it lasts.
+    /// The range of the fault's duration.
     package func seconds(_ target: ChaosTarget) -> ClosedRange<Double> {
         switch self {
         case .longCut: 5...60
@@ -71,7 +71,7 @@ package enum ChaosFault: String, Hashable, Sendable, CaseIterable {
         for word in TypedValue.list(words) {
             guard let fault = ChaosFault(typed: word) else {
                 let known = allCases.map(\.rawValue).joined(separator: ", ")
-                throw LoadGenError.usage("'\(word)' is not a fault of chaos; use some of \(known)")
+                throw LoadGenError.usage("'\(word)' is not a chaos fault; use some of \(known)")
             }
             faults.insert(fault)
         }

@@ -51,7 +51,8 @@ extension Nemesis {
         while !isTrue() {
             guard MonotonicClock.now() < deadline else {
                 throw LoadGenError.cluster(
-                    "not within \(NumberText.fixed(Nemesis.recoverySeconds, 0)) s: \(what)\n" + cluster.logTails())
+                    "timed out after \(NumberText.fixed(Nemesis.recoverySeconds, 0)) s, waiting until \(what)\n"
+                        + cluster.logTails())
             }
             try hold(0.05)
         }

@@ -91,7 +91,7 @@ package struct Nemesis {
         let wayBack = MonotonicClock.seconds(from: span.until, to: span.recovered)
         progress.say(
             "chaos \(spans.count): \(step.fault.rawValue) of \(span.nodes.joined(separator: "+")) "
-                + "(\(step.target.rawValue)) for \(NumberText.fixed(lasted, 1)) s, well again after "
+                + "(\(step.target.rawValue)) for \(NumberText.fixed(lasted, 1)) s, recovered after "
                 + "\(NumberText.fixed(wayBack, 1)) s" + (span.note.map { "; \($0)" } ?? ""))
     }
 
@@ -205,7 +205,7 @@ package struct Nemesis {
         _ = cluster.kill(node)
         guard let flip = BitFlip.choose(in: cluster.nodes[node].dataFolder, &random) else {
             try hold(step.seconds)
-            return "no file is large enough to flip a bit of"
+            return "no file is large enough for a bit flip"
         }
         try flip.apply()
         try cluster.start(node)
@@ -215,7 +215,7 @@ package struct Nemesis {
         _ = cluster.kill(node)
         let restored = try flip.revert()
         return "\(flip.name) byte \(flip.position): "
-            + (isRunning ? "the node went on" : "the node refused")
+            + (isRunning ? "the node kept running" : "the node exited")
             + (restored ? "" : ", and the file has changed since")
     }
 

@@ -6,7 +6,8 @@ package import LabKit
 /// The bound of one kind of fault.
 struct UnavailabilityBound: Hashable, Sendable {
     var seconds: Double
-    /// The fault takes the majority away, so the bound counts from its end. The report shows both times.
+    /// Whether the fault takes the majority away. The bound then counts from the fault's end. The report shows both
+    /// times.
     var afterFault = false
 
     /// The leader is lost suddenly. Followers notice within two election timeouts, 0.3 s by default. The rest is a

@@ -18,8 +18,9 @@ enum Deafness {
         var instructions: UnsafeMutablePointer<UInt64>
     }
 
-    /// A socket can't turn deaf before its own bytes are acknowledged. It would back off as a second sender on the
-    /// path, and hold the stream long after the real sender has resumed.
+    /// Attaches or removes the filter. The filter is attached only once the socket's own bytes are acknowledged.
+    /// Otherwise the socket would back off as a second sender on the path, and block the stream long after the real
+    /// sender has resumed.
     /// - Returns: false when it is too early, or when the kernel refuses.
     static func set(_ isDeaf: Bool, on socket: Int32) -> Bool {
         guard isDeaf else {

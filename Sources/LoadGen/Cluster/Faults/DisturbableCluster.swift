@@ -62,18 +62,18 @@ extension DisturbableCluster {
             guard let problem = handOver(from: index, to: (index + step) % names.count) else { return now }
             refusal = problem
         }
-        throw .cluster("\(names[index]) hands its keys over to nobody: \(refusal)")
+        throw .cluster("\(names[index]) can't hand over the leadership of the keys: \(refusal)")
     }
 
     /// Transfers key-value leadership back to the member at `index`.
     /// - Returns: nil on success, or the reason why the member does not lead after `seconds`.
     package func handBack(to index: Int, seconds: Double = 10) -> String? {
-        var problem = "nobody leads them"
+        var problem = "the keys have no leader"
         let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)
         while MonotonicClock.now() < deadline {
             if let leader = leader() {
                 guard leader.index != index else { return nil }
-                problem = handOver(from: leader.index, to: index) ?? "\(names[leader.index]) leads them"
+                problem = handOver(from: leader.index, to: index) ?? "\(names[leader.index]) is the leader"
             }
             MonotonicClock.sleep(seconds: 0.05)
         }
@@ -107,7 +107,7 @@ package struct TransferringCluster: DisturbableCluster {
         for member in cluster.members {
             guard let http = member.details.listeners["http"] else {
                 throw .cluster(
-                    "\(member.grpc) advertises no HTTP address, by which leadership is moved: start it with --http")
+                    "\(member.grpc) advertises no HTTP address, which a handover needs: start it with --http")
             }
             let probe = NodeProbe(address: try SocketAddress(parsing: http))
             guard let report = probe.status(seconds: 2) else { throw .cluster("\(http) does not answer over HTTP") }
@@ -121,7 +121,7 @@ package struct TransferringCluster: DisturbableCluster {
     }
 
     package func inject(_ fault: LeaderFault, at index: Int) throws(LoadGenError) -> UInt64 {
-        guard fault == .transfer else { throw .usage("a running cluster only transfers its leadership") }
+        guard fault == .transfer else { throw .usage("the only fault for a running cluster is a leadership transfer") }
         return try transfer(from: index)
     }
 

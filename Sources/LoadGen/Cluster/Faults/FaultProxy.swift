@@ -70,7 +70,7 @@ package final class FaultProxy: Sendable {
         wake()
     }
 
-    /// Cuts the way from one node to another.
+    /// Cuts the direction from one node to another.
     func cut(from: Int, to: Int, _ cut: LinkCut = .held) {
         change { $0[from][to].cut = cut }
     }
@@ -78,7 +78,7 @@ package final class FaultProxy: Sendable {
     /// Bytes that the proxy has read so far, by sender, then receiver; also those that it has not delivered yet.
     var bytesSent: [[UInt64]] { bytes.current }
 
-    /// Takes every rule back.
+    /// Resets all rules, so that no link has a fault.
     func heal() {
         let nodes = nodes
         change { $0 = Array(repeating: Array(repeating: LinkRules(), count: nodes), count: nodes) }

@@ -8,18 +8,18 @@ package enum LeaderFault: String, Hashable, Sendable, CaseIterable {
     case pause
     /// Cut off from its peers; clients still reach it.
     case partition
-    /// It hears none of its peers, and they hear it.
+    /// The node receives nothing from its peers, but they receive its messages.
     case partitionIn = "partition-in"
-    /// None of its peers hears it, and it hears them.
+    /// The peers receive nothing from the node, but it receives their messages.
     case partitionOut = "partition-out"
     /// SIGTERM.
     case graceful
-    /// SIGTERM and a start at once, of one node after the other whether it leads or not: what an upgrade does. The
-    /// trial lasts until the node has caught up, so that its return counts too.
+    /// SIGTERM and an immediate restart, as in an upgrade. It hits one node after the other, whether it leads or not.
+    /// The trial lasts until the node has caught up, so that its return counts too.
     case rollingRestart = "rolling-restart"
     /// A transfer of key-value leadership, requested over HTTP. The only fault allowed on an external cluster.
     case transfer
-    /// Its disk takes no write and no sync any more, without an error.
+    /// The node's disk completes no more writes or syncs, and reports no error.
     case diskStall = "disk-stall"
 
     package var needsPartitions: Bool {
@@ -29,7 +29,7 @@ package enum LeaderFault: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// What the servers' disks must be able to do.
+    /// The values of the servers' `--fault` that this fault needs.
     package var diskFaults: [String] { self == .diskStall ? ["disk-control"] : [] }
 
     /// Whether the node keeps running and answering during the fault.
@@ -40,17 +40,17 @@ package enum LeaderFault: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// Who is hit, in the words of a report.
+    /// The node that is hit, in the words of a report.
     package var victim: String { self == .rollingRestart ? "each node in turn" : "the leader" }
 
-    /// What happens to it, in the words of a report.
+    /// What happens to that node, in the words of a report.
     package var deed: String {
         switch self {
         case .kill: "killed"
         case .pause: "paused"
         case .partition: "cut off"
-        case .partitionIn: "made deaf"
-        case .partitionOut: "made mute"
+        case .partitionIn: "cut off from receiving"
+        case .partitionOut: "cut off from sending"
         case .graceful: "told to stop"
         case .rollingRestart: "restarted"
         case .transfer: "asked to hand over"

@@ -5,7 +5,7 @@ import Synchronization
 
 /// How a link is cut.
 enum LinkCut: Hashable, Sendable {
-    /// Bytes wait and arrive at the moment of healing: kinder than a network.
+    /// Bytes wait, and arrive as soon as the cut heals. A real network recovers more slowly.
     case held
     /// Packets are dropped: nothing is closed or acknowledged, and connection attempts hang. Traffic resumes at the
     /// sender's next retransmission, which can be long after a long cut has healed.
@@ -14,7 +14,7 @@ enum LinkCut: Hashable, Sendable {
     case closed
 }
 
-/// What happens to bytes on their way from one node to another.
+/// The faults that apply to bytes on their way from one node to another.
 struct LinkRules: Hashable, Sendable {
     /// Nothing arrives, and no new connection reaches the other node while either direction is cut.
     var cut: LinkCut?

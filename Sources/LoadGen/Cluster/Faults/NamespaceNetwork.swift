@@ -59,7 +59,7 @@ package final class NamespaceNetwork {
     /// A node's address, reachable from this process and from the other nodes.
     package func host(_ node: Int) -> String { "\(subnet).\(node + 1)" }
 
-    /// What to put before a node's command line.
+    /// The prefix of a node's command line that enters its namespace.
     func entry(_ node: Int) -> [String] { ["/usr/sbin/ip", "netns", "exec", space(node)] }
 
     /// Drops all packets from one node to another.
@@ -72,7 +72,7 @@ package final class NamespaceNetwork {
         try run("-n", space(from), "route", "replace", "\(address)/32", "dev", Self.hole, "src", host(from))
     }
 
-    /// Takes every cut back.
+    /// Removes every cut.
     func heal() throws(LoadGenError) {
         for node in 0..<nodes { try run("-n", space(node), "route", "flush", "dev", Self.hole, "scope", "link") }
     }

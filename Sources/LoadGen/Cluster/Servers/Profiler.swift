@@ -8,7 +8,7 @@ package import LoadCore
 package final class Profiler {
     /// The rate is lowered to keep about this many samples, so that a report stays small.
     private static let samplesMax: Double = 20_000
-    /// A prime, so that the samples fall into no rhythm of the servers.
+    /// A prime, so that sampling does not fall into step with periodic work of the servers.
     private static let hertzMax: Double = 997
     private static let remedy: String =
         "install perf (on Debian: apt install linux-perf), and run as root or after sysctl kernel.perf_event_paranoid=1"
@@ -67,7 +67,7 @@ package final class Profiler {
     }
 
     /// Ends the sampling. The servers must still run, because perf finds their symbols through /proc.
-    /// - Throws: what perf said, and how to get it or the permission.
+    /// - Throws: perf's own message, with advice on installing perf and getting the permission.
     package func finish() throws(LoadGenError) -> Profile {
         guard recording.status == .running else {
             let log = String(decoding: FileManager.default.contents(atPath: folder + "/log") ?? Data(), as: UTF8.self)

@@ -1,5 +1,5 @@
-// Asks a server's program what it is and what it would run with. It starts no node. The server alone knows its
-// settings, so LoadGen keeps no list of them.
+// Asks a server's executable for its version and for the settings that it would run with. It starts no node. Only the
+// server knows its settings, so LoadGen keeps no list of them.
 import Foundation
 package import LabKit
 package import LoadCore
@@ -33,7 +33,7 @@ package struct ServerProgram: Hashable, Sendable {
         throw .usage("the server refuses its settings: \(reason)")
     }
 
-    /// What `--version` says; nil if it has another form.
+    /// The version and commit from `--version`; nil if the output has another form.
     package var build: ServerBuild? {
         ask(["--version"])?.text.firstMatch(of: /^\S+ (\S+)(?: \(commit (\S+)\))?/).map {
             ServerBuild(version: String($0.1), commit: String($0.2 ?? ""))

@@ -17,7 +17,7 @@ final class SlowDown: Sendable {
     /// Far below the election timeout, and longer than a sync, which would otherwise hide in a stop.
     private static let periodSeconds: Double = 0.02
 
-    /// - Parameter share: of the time in which the servers stand still; above 0 and below 1.
+    /// - Parameter share: the share of the time in which the servers are stopped; above 0 and below 1.
     init(share: Double) {
         let shared = Shared()
         self.shared = shared

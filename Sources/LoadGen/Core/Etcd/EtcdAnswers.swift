@@ -47,7 +47,7 @@ struct EtcdPage {
 struct EtcdWriteResult {
     var revision: UInt64
     var succeeded: Bool = true
-    /// What a failed compare-and-set read instead.
+    /// The key's current record, which a failed compare-and-set reads instead of writing.
     var current: EtcdRecord?
 
     init(_ bytes: UnsafeRawBufferPointer, isTransaction: Bool) throws(LoadGenError) {

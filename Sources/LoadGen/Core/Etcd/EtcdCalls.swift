@@ -5,30 +5,31 @@ struct EtcdCalls: LoopWorkload {
     /// A client's current operation.
     private struct Call {
         var operation: EtcdPhase.Operation = .get
-        /// Of a page, its first key.
+        /// The key. For a page, this is its first key.
         var key: Int = 0
         var write: UInt32 = 0
-        /// The ledger's revision when it began.
+        /// The ledger's revision when the operation began.
         var floor: UInt64 = 0
-        /// Of a list, the revision of its first page.
+        /// For a list: the revision of its first page.
         var revision: UInt64 = 0
         var isRepeated: Bool = false
     }
 
     static let rangePath: String = "/etcdserverpb.KV/Range"
-    /// Writers wait while the watchers are so many writes behind, so a rate is one that the watchers can follow.
+    /// Writers wait while the watchers are more than this many writes behind. A measured rate is therefore one that the
+    /// watchers can follow.
     private static let writesAheadMax: Int = 1000
-    /// The beginnings of so many writes are kept for the delays of their events.
+    /// The start times of this many recent writes are kept, to measure the delays of their events.
     private static let writesTimed: Int = 1 << 20
 
     private let shape: EtcdShape
     private(set) var ledger: EtcdLedger
     private(set) var watchers: EtcdWatchers?
-    /// Of this phase: one for each watcher of each write, timed from the write's beginning.
+    /// The events of this phase: one for each watcher of each write, timed from the start of the write.
     private(set) var events: LoopTally?
     private(set) var created: Int = 0
     private(set) var failure: LoadGenError?
-    /// One for each client, and the last for the lists beside them.
+    /// One call for each client. The last element belongs to the extra client that runs the lists.
     private var calls: [Call]
     private var operation: EtcdPhase.Operation = .get
     private var operationsLeft: Int = 0
@@ -115,7 +116,7 @@ struct EtcdCalls: LoopWorkload {
         return .done
     }
 
-    /// The same compare lets at most one attempt through, and the answer shows which.
+    /// A compare-and-set is safe to repeat: at most one attempt passes the compare, and the answer shows which.
     mutating func mayRepeat(_ client: Int) -> Bool {
         calls[client].isRepeated = calls[client].operation != .put
         return calls[client].isRepeated

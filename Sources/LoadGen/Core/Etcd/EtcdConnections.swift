@@ -13,7 +13,7 @@ protocol EtcdChannel: AnyObject {
     func call(_ path: String, _ message: [UInt8], on connection: Int, tag: Int) throws
     /// Queues a call that stays open, with its first messages.
     func stream(_ path: String, _ messages: [[UInt8]], on connection: Int, tag: Int) throws
-    /// Sends what is queued, and waits until something comes or until `deadline`. `handle` must not queue anything.
+    /// Sends the queued calls, and waits for an answer or until `deadline`. `handle` must not queue anything.
     func exchange(until deadline: UInt64, _ handle: (_ tag: Int, GRPCSession.Answer) throws -> Void) throws
 }
 
@@ -31,9 +31,9 @@ extension EtcdChannel {
     }
 }
 
-/// The calls of a load loop on a channel. Clients and streams are its tags.
+/// Sends a load loop's calls over an `EtcdChannel`. A call's tag is the number of its client or its stream.
 final class EtcdWire: Wire {
-    /// UNKNOWN, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE may pass. Any other status ends the load.
+    /// UNKNOWN, DEADLINE_EXCEEDED, RESOURCE_EXHAUSTED and UNAVAILABLE may be temporary. Any other status ends the load.
     private static let passingStatuses: Set<String> = ["2", "4", "8", "14"]
 
     private let channel: any EtcdChannel
@@ -68,7 +68,7 @@ final class EtcdWire: Wire {
         }
     }
 
-    /// Nothing would tell whether the call is still to be applied, so no later answer could be checked.
+    /// Ends the load. A cancelled call may still be applied at any time, so no later answer could be checked.
     func cancel(_ client: Int) throws { throw EtcdLoad.silence }
 }
 
@@ -188,7 +188,7 @@ final class EtcdConnections: EtcdChannel {
         sessions[slot].drain(into: &output)
         connections[slot].write(output)
         output.removeAll(keepingCapacity: true)
-        // Also without new bytes: a TLS handshake may have some of its own.
+        // Send even without new bytes: a TLS handshake may have bytes of its own to send.
         guard connections.send(slot) else { throw broken(slot) }
     }
 

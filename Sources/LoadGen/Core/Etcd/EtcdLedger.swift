@@ -13,7 +13,7 @@ package struct EtcdFindings: Hashable, Sendable {
     }
 }
 
-/// A set of revisions, small enough to keep one for each watcher.
+/// A checksum of a set of revisions. It is small enough to keep one for each watcher.
 struct RevisionDigest: Hashable {
     private(set) var count: Int = 0
     private var sum: UInt64 = 0

@@ -1,5 +1,5 @@
-// A load on etcd's v3 API: clients and watchers on one thread, whose every answer and event is checked. It knows no
-// system by name, so etcd and Strata get the same requests. Its phases follow each other on the same keys.
+// A load on etcd's v3 API. Its clients and watchers run on one thread, and every answer and event is checked. etcd and
+// Strata get the same requests. The load's phases run one after another on the same keys.
 import Base
 import Foundation
 import LabKit
@@ -7,7 +7,7 @@ import StrataProtocol
 import SwiftProtobuf
 
 package final class EtcdLoad {
-    /// How long the servers may leave all calls and events unanswered. Then the run fails.
+    /// The run fails when the servers send no answer and no event for this long.
     static let timeoutNanoseconds: UInt64 = 10_000_000_000
     static let silence: LoadGenError = .cluster("no answer within 10 s")
     private static let tickNanoseconds: UInt64 = 10_000_000
@@ -35,7 +35,7 @@ package final class EtcdLoad {
     /// Events that were lost, repeated or wrong.
     package var wrongEvents: EtcdFindings { calls.watchers?.findings ?? EtcdFindings() }
 
-    /// The tag of the first stream of watchers. Lower ones are the clients and the lists beside them.
+    /// The tag of the first stream of watchers. Lower tags belong to the clients, and to the extra client for lists.
     private var firstStream: Int { shape.clients + 1 }
 
     /// Writes each key once. This comes before all other phases.
@@ -64,7 +64,7 @@ package final class EtcdLoad {
         calls.follow(with: new)
     }
 
-    /// Lists all keys on new connections, without watchers. Adds to `wrongAnswers` what differs from the ledger.
+    /// Lists all keys on new connections, without watchers. Differences from the ledger are added to `wrongAnswers`.
     package func readBack(live: LiveCounters? = nil) throws(LoadGenError) {
         calls.follow(with: nil)
         channel = try Self.attempt { try connect(shape.callConnections) }

@@ -1,4 +1,4 @@
-// One part of a load on etcd's API, and what it measured.
+// One phase of a load on etcd's API, and the phase's results.
 
 package struct EtcdPhase: Sendable {
     package enum Operation: Sendable {
@@ -15,7 +15,7 @@ package struct EtcdPhase: Sendable {
 
     package enum Length: Sendable {
         case time(warmupSeconds: Double, windowSeconds: Double)
-        /// The window lasts until so many operations and all their events are done.
+        /// The window lasts until this many operations and all their events are done.
         case operations(Int)
     }
 
@@ -23,7 +23,7 @@ package struct EtcdPhase: Sendable {
     var length: Length
     /// Nil for a closed loop. With a pace, latencies count from when an operation is due.
     var pace: Pace?
-    /// Lists that one more client begins meanwhile, at equal intervals and one at a time.
+    /// The rate at which one extra client starts lists during the phase, at equal intervals and one at a time.
     var listsPerSecond: Double?
 
     package init(_ operation: Operation, _ length: Length, pace: Pace? = nil, listsPerSecond: Double? = nil) {
@@ -37,7 +37,7 @@ package struct EtcdPhase: Sendable {
 package struct EtcdOutcome: Sendable {
     /// The phase's operation.
     package var calls: LoopTally
-    /// The lists beside it.
+    /// The lists of the extra client.
     package var lists: LoopTally
     /// One for each watcher of each write, timed from the write's beginning.
     package var events: LoopTally

@@ -20,7 +20,7 @@ package struct EtcdShape: Sendable {
     static let watchersPerStream: Int = 100
     private static let clientsPerConnection: Int = 16
     private static let root: [UInt8] = Array("/loadgen/".utf8)
-    /// The root, the run's tag, two digits of the kind and six of the place in it.
+    /// A key consists of the root, the run's tag, two digits for the kind, and six for the key's index within its kind.
     private static let keyBytes: Int = 25
     private static let prefixBytes: Int = 19
 
@@ -30,11 +30,11 @@ package struct EtcdShape: Sendable {
         self.codec = codec
     }
 
-    /// Begins all keys of the run.
+    /// The prefix of all keys of the run.
     package var prefix: String { String(decoding: Self.root, as: UTF8.self) + codec.tagText }
     package var recordBytes: Int { Self.keyBytes + codec.valueBytes }
     var callConnections: Int { (clients + Self.clientsPerConnection - 1) / Self.clientsPerConnection }
-    /// Each has a connection of its own.
+    /// The number of watch streams. Each stream has a connection of its own.
     var watchStreams: Int { (watchers + Self.watchersPerStream - 1) / Self.watchersPerStream }
 
     func kind(of key: Int) -> Int { key % kinds }
@@ -57,7 +57,7 @@ package struct EtcdShape: Sendable {
         return bytes
     }
 
-    /// The prefix of a kind, and the first key behind it.
+    /// The prefix of a kind, and the first key after all keys with that prefix.
     func range(of kind: Int) -> (start: [UInt8], end: [UInt8]) {
         let start = Array(text(kind).prefix(Self.prefixBytes))
         return (start, start.dropLast() + [start[Self.prefixBytes - 1] + 1])

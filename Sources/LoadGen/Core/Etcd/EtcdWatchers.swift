@@ -12,7 +12,7 @@ struct EtcdWatchers {
     }
 
     private let shape: EtcdShape
-    /// Every watcher begins behind this revision.
+    /// Every watcher begins after this revision.
     private let start: UInt64
     private var watchers: [Watcher]
     /// For each stream, the watcher that each of the server's ids stands for.
@@ -56,7 +56,7 @@ struct EtcdWatchers {
         undelivered += shape.watchers(of: shape.kind(of: key))
     }
 
-    /// Checks a `WatchResponse`, and calls `deliver` with the number of the write behind each good event.
+    /// Checks a `WatchResponse`. For each correct event, calls `deliver` with the number of the write that caused it.
     mutating func receive(
         _ message: UnsafeRawBufferPointer, on stream: Int, deliver: (UInt32) -> Void
     ) throws(LoadGenError) {
@@ -86,7 +86,7 @@ struct EtcdWatchers {
         guard event.isPut, let record = event.record, let found = shape.identify(record),
             shape.kind(of: found.key) == watcher % shape.kinds
         else {
-            findings.note("watcher \(watcher) got an event that is no write of its keys")
+            findings.note("watcher \(watcher) got an event that is not a write to its keys")
             return nil
         }
         let last = watchers[watcher].revision

@@ -10,7 +10,7 @@ import StrataClient
 struct KafkaConnection: Sendable {
     private let channel: any Channel
     private let address: SocketAddress
-    /// What the broker serves, by API key.
+    /// The versions that the broker supports, by API key.
     private var versions: [Int16: ClosedRange<Int16>] = [KafkaAPIKey.apiVersions.rawValue: 0...0]
 
     private static let connectTime: TimeAmount = .seconds(5)
@@ -100,7 +100,7 @@ private final class KafkaExchanges: ChannelDuplexHandler {
 
     struct Exchange: Sendable {
         let frame: ByteBuffer
-        /// Gets what follows the correlation id.
+        /// Receives the answer's bytes after the correlation id.
         let answer: EventLoopPromise<ByteBuffer>
     }
 
@@ -180,6 +180,6 @@ extension KafkaErrorCode {
         [.coordinatorLoadInProgress, .coordinatorNotAvailable, .notCoordinator, .concurrentTransactions].contains(self)
     }
 
-    /// For an error's sentence.
+    /// Describes the code for an error message.
     func text(_ message: String? = nil) -> String { "Kafka error \(rawValue)" + (message.map { ", \($0)" } ?? "") }
 }

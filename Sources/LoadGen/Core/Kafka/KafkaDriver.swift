@@ -1,6 +1,6 @@
 // LoadGen's client of Kafka's protocol, for Strata, Kafka and Redpanda: finds leaders, makes and removes topics, and
 // reads raw batches. Each reader and each producer has a connection of its own, because a broker serves the requests of
-// one connection in turn.
+// one connection one after another.
 import KafkaProtocol
 import NIOCore
 
@@ -11,11 +11,12 @@ package struct KafkaDriver: BatchClient {
 
     /// The time-out in requests, and how long an operation is repeated while it finds no leader.
     static let timeoutMs: Int32 = 30_000
-    /// As much as Strata's gRPC stream sends in one message, and as Kafka's clients ask of one partition.
+    /// The size of a fetch from one partition. It equals one message of Strata's gRPC stream, and the default of
+    /// Kafka's clients.
     private static let fetchBytes: Int32 = 1024 * 1024
-    /// What Kafka's clients ask of all partitions together.
+    /// The size of a fetch from all partitions together, as in Kafka's clients.
     private static let fetchBytesMax: Int = 50 * 1024 * 1024
-    /// How long a broker holds the fetch of a reader that has all there is.
+    /// How long a broker holds a fetch when the reader is at the end of the partition.
     private static let followWaitMs: Int32 = 200
     private static let replicasUsual: Int = 3
 
@@ -57,7 +58,7 @@ package struct KafkaDriver: BatchClient {
     private static func address(of broker: Int32, in metadata: MetadataResponse) throws -> SocketAddress {
         guard let found = metadata.brokers.first(where: { $0.nodeID == broker }),
             let port: UInt16 = UInt16(exactly: found.port)
-        else { throw LoadGenError.cluster("no broker is known to lead") }
+        else { throw LoadGenError.cluster("the brokers' metadata names no leader") }
         return try SocketAddress(host: found.host, port: port)
     }
 
@@ -79,7 +80,7 @@ package struct KafkaDriver: BatchClient {
         }
     }
 
-    /// Throws what `retrying` repeats if another leader may help.
+    /// Throws unless `code` means success. If another leader may help, the error is one that `retrying` retries.
     static func check(_ code: KafkaErrorCode, _ what: String, _ message: String? = nil) throws {
         guard code != .none else { return }
         guard code.asksForAnotherLeader || code.asksForAnotherCoordinator || code == .requestTimedOut else {
@@ -194,10 +195,10 @@ package struct KafkaDriver: BatchClient {
     package func readBatches(
         topic: String, partitions: [UInt32], following start: UInt64?, _ body: ([UInt8]) throws -> UInt64?
     ) async throws {
-        precondition(start == nil || partitions.count == 1, "the first broker's turn would never end")
+        precondition(start == nil || partitions.count == 1, "only a single partition can be followed")
         var unread = Set(partitions)
         var positions: [UInt32: Int64] = start.map { [partitions[0]: Int64(clamping: $0)] } ?? [:]
-        // Each attempt that gets further has the whole time-out again.
+        // An attempt that makes progress restarts the timeout.
         while let partition = unread.min() {
             try await retrying("read \(topic)-\(partition)") {
                 let (connection, first) = try await leader(topic, partition, others: unread)
@@ -215,7 +216,7 @@ package struct KafkaDriver: BatchClient {
         }
     }
 
-    /// Like Kafka's own consumers, it sends the next fetch before `body` looks at the last one's batches.
+    /// Like Kafka's own consumers, this sends the next fetch before `body` processes the batches of the last one.
     /// - Returns: false if `body` has asked to stop.
     private func read(
         _ topic: String, from offsets: inout [UInt32: Int64], on connection: KafkaConnection, follows: Bool,
@@ -228,7 +229,7 @@ package struct KafkaDriver: BatchClient {
         while let answer: FetchResponse = try await next?.get() {
             try Self.check(answer.errorCode, what)
             guard let parts = answer.topics.first?.partitions, !parts.isEmpty else {
-                // A broker answers so while it throttles a client.
+                // A broker sends an empty answer while it throttles a client.
                 try await Task.sleep(for: .milliseconds(min(max(answer.throttleTimeMs, 0), Self.timeoutMs)))
                 throw LoadGenError.cluster("the broker's answers are empty")
             }
@@ -274,8 +275,8 @@ package struct KafkaDriver: BatchClient {
         return request
     }
 
-    /// Drops the cut batch with which a broker may fill an answer.
-    /// - Returns: the whole batches and the offset behind them; nil if there is none.
+    /// Drops the incomplete batch with which a broker may end an answer.
+    /// - Returns: the whole batches and the offset after them; nil if there is no whole batch.
     package static func wholeBatches(_ records: [UInt8]) -> (bytes: [UInt8], end: Int64)? {
         // A batch begins with its base offset (8 bytes) and the length of the rest (4). See Formats/record-batch.md.
         let (lengthAt, restAt, lastDeltaAt, headerBytes) = (8, 12, 23, 61)

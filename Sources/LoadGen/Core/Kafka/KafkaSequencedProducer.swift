@@ -82,7 +82,7 @@ package final class KafkaSequencedProducer {
         try await askCoordinator(request, to: "end a transaction") { $0.errorCode }
     }
 
-    /// Asks again while the coordinator still ends the transaction before.
+    /// Repeats the request while the coordinator is still ending the previous transaction.
     private func askCoordinator<Request: KafkaRequest>(
         _ request: Request, to what: String, code: (Request.Response) -> KafkaErrorCode
     ) async throws {

@@ -10,7 +10,7 @@ package struct CompactedReadBack: Sendable {
         /// Records that were acknowledged, and records that were read.
         package var acknowledged: UInt64 = 0
         package var read: UInt64 = 0
-        /// The records among those read whose outcome was unknown.
+        /// The number of records that were read although their write had an unknown outcome.
         package var unknownFound: UInt64 = 0
         /// Records that are changed, or at an offset where they must not be.
         package var corrupt: UInt64 = 0
@@ -27,7 +27,7 @@ package struct CompactedReadBack: Sendable {
     }
 
     private let codec: IngestCodec
-    /// By offset.
+    /// The acknowledged batches, sorted by offset.
     private let acknowledged: [IngestLedger.Entry]
     private let unknown: Set<UInt64>
     private var keys: CompactedKeys
@@ -36,7 +36,7 @@ package struct CompactedReadBack: Sendable {
     private var passed: Int = 0
     /// The records of the batch that was needed last.
     private var current: (batch: UInt64, records: [IngestCodec.Draw])?
-    /// The offset behind the last record read.
+    /// The offset after the last record read.
     package private(set) var next: UInt64 = 0
 
     /// - Parameter time: when the read begins, in nanoseconds.
@@ -90,7 +90,7 @@ package struct CompactedReadBack: Sendable {
         return verdict
     }
 
-    /// Returns the update that was sent as this record; nil if none may be at its offset.
+    /// Returns the update that was sent as this record; nil if no sent update can be at the record's offset.
     private mutating func identify(_ record: Record) -> CompactedKeys.Update? {
         while passed < acknowledged.count, acknowledged[passed].baseOffset <= record.offset { passed += 1 }
         if passed > 0, record.offset - acknowledged[passed - 1].baseOffset < UInt64(codec.shape.records) {

@@ -3,7 +3,7 @@ import Base
 import LabKit
 package import Records
 
-/// What the batches of a load look like.
+/// The sizes, keys and compression of a load's batches.
 package struct BatchShape: Hashable, Sendable {
     /// The sizes of values are spread evenly over this range.
     package var recordBytes: ClosedRange<Int>
@@ -27,9 +27,9 @@ package struct BatchShape: Hashable, Sendable {
 
 /// Makes and recognises the batches of one partition.
 package struct IngestCodec: Sendable {
-    /// What chance decides about one record of a batch.
+    /// The random choices for one record of a batch.
     struct Draw: Sendable {
-        /// Its key is 0 if the shape has no keys.
+        /// The update's key is 0 if the shape has no keys.
         var update: CompactedKeys.Update
         /// Where the value's bytes are among those of its batch.
         var value: Range<Int>
@@ -41,7 +41,7 @@ package struct IngestCodec: Sendable {
     /// Bytes for `records` values of the largest size; empty if the shape has a payload.
     private let filler: [UInt8]
     private let mark: UInt64
-    /// The keys whose remainder by the number of partitions is this partition's number.
+    /// The keys of this partition: those whose number modulo the number of partitions is the partition's number.
     private let ownKeys: (first: Int, step: Int, count: Int)
 
     /// A record's value begins with the batch's number and a tag for the run and partition, 8 bytes each.
@@ -50,7 +50,7 @@ package struct IngestCodec: Sendable {
     private static let comparedFrom: Int = 16
     private static let keyPrefix: String = "key-"
 
-    /// - Parameter log: counts the partitions of all topics, each of which has `partitions`.
+    /// - Parameter log: the partition's number, counted across all topics. Each topic has `partitions` partitions.
     package init(seed: UInt64, log: Int, partitions: Int = 1, shape: BatchShape, timestamp: Int64) {
         precondition(shape.recordBytes.lowerBound >= Self.recordBytesMin, "a record holds its batch's number and mark")
         self.shape = shape
@@ -69,7 +69,7 @@ package struct IngestCodec: Sendable {
     package func encode(_ batch: UInt64) -> [UInt8] {
         let size = shape.recordBytes.upperBound
         var values = shape.payload.map { self.values(of: batch, from: $0) } ?? filler
-        // Unsafe: each value has room for both numbers.
+        // Unsafe: each value is large enough for both numbers.
         values.withUnsafeMutableBytes { values in
             for record in 0..<shape.records {
                 values.storeBytes(of: batch.littleEndian, toByteOffset: record * size, as: UInt64.self)
@@ -88,10 +88,10 @@ package struct IngestCodec: Sendable {
         return records.encoded(producer: RecordBatch.Producer(), codec: shape.compression)
     }
 
-    /// The values of a batch without their numbers, each in a place of the largest size.
+    /// Returns the values of a batch without their numbers. Each value starts at a multiple of the largest size.
     private func values(of batch: UInt64, from payload: Payload) -> [UInt8] {
         var values = [UInt8](repeating: 0, count: shape.recordBytes.upperBound * shape.records)
-        // Unsafe: each draw lies within its place.
+        // Unsafe: each value's range lies within the array.
         values.withUnsafeMutableBytes { values in
             for draw in draws(batch) {
                 let value = UnsafeMutableRawBufferPointer(rebasing: values[draw.value])

@@ -22,7 +22,7 @@ package struct IngestLedger: Sendable {
     /// The most batches of one partition that a run can check; at this count the run fails. Their entries take about 64
     /// MiB.
     package static let batchesMax = 4_000_000
-    /// A load ends when a partition has refused so many batches and taken none.
+    /// A load ends when a partition has refused this many batches and accepted none.
     package static let refusalsMax: Int = 1000
 
     package mutating func acknowledge(batch: UInt64, baseOffset: UInt64) {

@@ -7,7 +7,7 @@ import LabKit
 package struct KeyValueCodec: Sendable {
     /// A key is `<8 hex digits of the run><8 hex digits of the key's number>`, and then zeros up to its size.
     package static let keySizes: ClosedRange<Int> = 16...1024
-    /// A value begins with the key's number and its version, 4 bytes each; below that a value can't be told apart.
+    /// A value begins with the key's number and its version, 4 bytes each. A shorter value could not be identified.
     package static let valueBytesMin = 8
     /// The first key that is written at an offered rate. Lower key numbers belong to kv_write.
     package static let firstOfferedKey: UInt32 = 1 << 24
@@ -34,7 +34,7 @@ package struct KeyValueCodec: Sendable {
         KeyValueCodec.writeKey(key, tag: tag, bytes: keyBytes, into: buffer)
     }
 
-    /// - Parameter tag: of the run.
+    /// - Parameter tag: the run's tag.
     package static func writeKey(_ key: UInt32, tag: UInt32, bytes: Int, into buffer: UnsafeMutableRawBufferPointer) {
         hexadecimal(tag, into: buffer, at: 0)
         hexadecimal(key, into: buffer, at: 8)

@@ -23,7 +23,7 @@ package struct KeyValueLedger: Sendable {
     /// The number of writes without a known outcome at which a closed loop stops the run. The ledger itself keeps more.
     static let unknownMax = 200_000
 
-    /// Why a load on these keys must end.
+    /// The reason why a load on these keys must end, if there is one.
     package var failure: LoadGenError? {
         unknownCount < Self.unknownMax ? nil : .cluster("too many writes ended without an answer; the run stops")
     }
@@ -103,7 +103,7 @@ package struct KeyValueLedger: Sendable {
     /// Judges a read that began after every write had ended.
     /// - Parameters:
     ///   - present: whether the key was found.
-    ///   - version: the version that the value turned out to be; nil when it is no value of this key.
+    ///   - version: the version that the value turned out to be; nil if it is not a value of this key.
     package func judge(_ key: UInt32, present: Bool, version: UInt32?) -> Finding {
         let promised = acknowledgedVersion(key)
         guard present else { return promised <= deletion(of: key) ? .expected : .lost }
@@ -113,7 +113,7 @@ package struct KeyValueLedger: Sendable {
         return version < promised ? .lost : .corrupt
     }
 
-    /// Judges a read that went on while others wrote.
+    /// Judges a read that ran concurrently with writes.
     /// - Parameter promised: the key's acknowledged version when the read began.
     package func judge(_ key: UInt32, present: Bool, version: UInt32?, since promised: UInt32) -> Finding {
         guard present else { return promised <= deletion(of: key) ? .expected : .lost }

@@ -1,5 +1,5 @@
-// What fills a value or a record behind the numbers that identify it. The bytes follow from a seed, so whatever is read
-// back can be checked without having been stored.
+// The bytes of a value or a record after the numbers that identify it. They are computed from a seed, so a value that
+// is read back can be checked without a stored copy.
 package import Base
 import Glibc
 
@@ -14,10 +14,10 @@ package enum Payload: Hashable, Sendable {
     package static let random: Payload = .compressible(0)
     /// The size limit of `--payload-file`; a larger file is refused. The whole file is kept in memory.
     package static let fileBytesMax: Int = 64 << 20
-    /// About what a compressor pays for a value's numbers and for its run of zeros.
+    /// The approximate compressed size of a value's numbers and its run of zeros.
     private static let overheadBytes: Int = 8
 
-    /// Fills `value`, except for its first `start` bytes, which are at least 8.
+    /// Fills `value`, except for its first `start` bytes. `start` is at least 8.
     package func fill(_ value: UnsafeMutableRawBufferPointer, from start: Int, seed: SeededRandom) {
         var random = seed
         switch self {
@@ -78,7 +78,8 @@ package enum Payload: Hashable, Sendable {
         return min(count, start + max(0, Int((Double(count) * (1 - share)).rounded()) - overheadBytes))
     }
 
-    /// Calls `body` with each chunk of a file, which is not empty, and its place in a value that ends with `places`.
+    /// Covers the range `places` of a value with chunks of `file`, which must not be empty. Calls `body` with each
+    /// chunk and its position in the value.
     private static func forEachChunk(
         of file: [UInt8], for places: Range<Int>, _ random: inout SeededRandom,
         _ body: (_ place: Int, _ chunk: UnsafeRawBufferPointer) -> Void

@@ -20,7 +20,7 @@ package struct ArrivalSchedule: Sendable {
     package private(set) var due: UInt64
     private let start: UInt64
     private let spacing: Double
-    /// When it would be due at the mean rate, in nanoseconds since `start`.
+    /// When the next operation would be due at the mean rate, in nanoseconds since `start`.
     private var offset = 0.0
     private var random: SeededRandom?
     /// Nil at a steady rate.
@@ -31,7 +31,7 @@ package struct ArrivalSchedule: Sendable {
         self.init(Pace(arrivals: arrivals, perSecond: perSecond), warmupSeconds: 0, start: start)
     }
 
-    /// A changing rate begins after the warm-up, which has its first rate.
+    /// If the rate changes, its phases begin after the warm-up. The warm-up runs at the first phase's starting rate.
     package init(_ pace: Pace, warmupSeconds: Double, start: UInt64) {
         precondition(pace.perSecond > 0, "a schedule needs a rate")
         (self.start, due) = (start, start)
@@ -49,8 +49,9 @@ package struct ArrivalSchedule: Sendable {
         }
     }
 
-    /// Passes the next operation, and at a high rate all that are due with it within a millisecond and before `limit`.
-    /// - Returns: how many it has passed.
+    /// Skips the next operation. At a high rate, also skips the others that are due within a millisecond and before
+    /// `limit`.
+    /// - Returns: the number of operations skipped.
     package mutating func skip(before limit: UInt64) -> Int {
         let nanoseconds = min(Double(limit - min(due, limit)), 1e6)
         let count = Int(cursor?.operations(within: nanoseconds / 1e9) ?? nanoseconds / spacing)
@@ -64,7 +65,7 @@ package struct ArrivalSchedule: Sendable {
         move(by: -log((Double(word >> 11) + 1) / 0x1p53) * spacing)
     }
 
-    /// Takes the time of a recorded arrival.
+    /// Sets the due time to that of a recorded arrival.
     /// - Parameter nanoseconds: since the start; nil if no operation can begin.
     mutating func follow(_ nanoseconds: UInt64?) { due = nanoseconds.map { start + $0 } ?? .max }
 
@@ -79,17 +80,17 @@ package struct ArrivalSchedule: Sendable {
     }
 }
 
-/// Turns a growing number of operations into the time by which so many are due. Arrivals that are spread like this keep
-/// their kind: random ones become a Poisson process with a changing rate.
+/// Maps a growing number of operations to the time by which that many are due. The mapping preserves the kind of
+/// arrivals: random arrivals become a Poisson process with a changing rate.
 private struct PhaseCursor {
     let phases: [RatePhase]
     var index: Int = 0
-    /// Of the phases before the current one.
+    /// The totals of the phases before the current one.
     var passed: (operations: Double, seconds: Double) = (0, 0)
     /// The current rate, and the operations that are left in the current phase.
     var current: (perSecond: Double, left: Double) = (0, 0)
 
-    /// Infinite after the last phase.
+    /// Returns the time by which this many operations are due; infinity after the last phase.
     mutating func seconds(after operations: Double) -> Double {
         while index < phases.count {
             let phase = phases[index]
@@ -108,6 +109,6 @@ private struct PhaseCursor {
         return .infinity
     }
 
-    /// About how many operations of the current phase are due in the next short while.
+    /// Estimates how many operations of the current phase are due in the next `seconds`, which must be a short time.
     func operations(within seconds: Double) -> Double { min(current.perSecond * seconds, current.left) }
 }

@@ -1,20 +1,22 @@
-// Whether an open loop had enough clients. An operation that is due waits while all are busy, and that wait counts in
-// its response time. It is the server's fault if the server is slow because of the load, and else LoadGen's.
+// Checks whether an open loop had enough clients. An operation that is due waits while all clients are busy, and that
+// wait counts in its response time. The wait is the server's fault if the load makes the server slow. Otherwise it is
+// LoadGen's fault.
 package import LabKit
 
 /// How the operations of an open loop used its clients.
 package struct ClientUse: Sendable {
-    /// Clients may be the limit if more operations than this share waited for one: the p99 then holds such a wait.
+    /// The clients may be the limit if more than this share of operations waited for one. The p99 then includes a wait.
     private static let heldShareMax: Double = 0.01
-    /// They must also have been busy for this share of the time. A short stall of the server holds operations too.
+    /// The clients must also have been busy for this share of the time, because a short stall of the server makes
+    /// operations wait too.
     private static let busyShareMax: Double = 0.5
 
     private var clients: Int
-    /// Of the operations that were due in the window: all that began, and those that had to wait for a client.
+    /// Two counts of the operations that were due in the window: all that began, and those that waited for a client.
     private var begun: UInt64 = 0
     private var held: UInt64 = 0
     private var busyNanoseconds: UInt64 = 0
-    /// Also of the warm-up, whose first operations meet an idle server.
+    /// The fastest answer. It includes the warm-up, whose first operations meet an idle server.
     private var fastestNanoseconds: UInt64 = .max
 
     init(clients: Int) { self.clients = clients }
@@ -42,7 +44,7 @@ package struct ClientUse: Sendable {
         let enough = Self.busyShareMax * Double(clients)
         guard Double(held) > Self.heldShareMax * Double(begun), Double(busyNanoseconds) / 1e9 > enough * windowSeconds
         else { return nil }
-        // By Little's law, so many would be in flight even if every answer were the fastest.
+        // By Little's law, this many operations would be in flight even if every answer were as fast as the fastest.
         let needed = perSecond * Double(fastestNanoseconds) / 1e9
         let waited =
             "\(NumberText.fixed(100 * Double(held) / Double(begun), 0)) % of the operations waited for one of "

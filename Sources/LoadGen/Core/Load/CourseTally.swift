@@ -9,12 +9,12 @@ package struct CourseTally: Sendable {
         var due: UInt64 = 0
         var failed: UInt64 = 0
         var done: UInt64 = 0
-        /// Operations that became due in it, less those that ended in it.
+        /// The growth of the queue: operations that became due in the interval, minus those that ended in it.
         var growth: Int = 0
         var latencies: LatencyHistogram
     }
 
-    /// A window has about so many intervals, each with a histogram of 26 KB.
+    /// A window has about this many intervals, each with a histogram of 26 KB.
     private static let intervalsUsual: Double = 200
     private static let secondsMin: Double = 0.01
     /// After the rate falls, intervals begin at a twentieth of the usual length, and grow with the time since the fall.
@@ -49,7 +49,7 @@ package struct CourseTally: Sendable {
     }
 
     /// Notes operations that have ended.
-    /// - Parameter weight: what each of them counts for.
+    /// - Parameter weight: the count that each operation adds, such as the records of a batch.
     mutating func record(due: UInt64, ended: UInt64, times: Int, weight: Int, isSuccess: Bool) {
         let (latency, count) = (ended - min(due, ended), times * weight)
         if isSuccess { fastest = min(fastest, latency) }
@@ -67,7 +67,7 @@ package struct CourseTally: Sendable {
         intervals[first].latencies.record(latency, times: UInt64(times))
     }
 
-    /// 0 before the window, and the number of intervals after it.
+    /// Returns the interval that holds `time`: 0 before the window, and the number of intervals after the window.
     private func index(of time: UInt64) -> Int {
         var (low, high) = (0, ends.count)
         while low < high {

@@ -5,7 +5,8 @@
 // again; one with an unknown outcome only if the workload allows it. All attempts belong to the one operation.
 import LabKit
 
-/// Not nested in the loop: a type inside a generic one needs a look-up of its metadata at each use.
+/// The state of one client. It is not nested in `LoadLoop`, because a type inside a generic type needs a look-up of its
+/// metadata at each use.
 private struct LoopClient {
     /// When its operation was due; in a closed loop, when it began. 0 without an operation.
     var due: UInt64 = 0
@@ -21,7 +22,7 @@ private struct LoopClient {
 
 package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
     private static var tickNanoseconds: UInt64 { 20_000_000 }
-    /// It doubles with each attempt, four times.
+    /// The pause before the first retry. It doubles with each further attempt, at most four times.
     private static var firstPauseNanoseconds: UInt64 { 2_000_000 }
 
     private let plan: LoopPlan
@@ -42,12 +43,12 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
     private var busy: Int = 0
     private var schedule: ArrivalSchedule?
     private var besideSchedule: ArrivalSchedule?
-    /// No operation is due from here on.
+    /// No operation becomes due at or after this time.
     private var end: UInt64
     /// Whether a client and a connection were free before the next operation became due.
     private var isAhead: Bool = false
     private var lastProgress: UInt64
-    /// Why a request was last to be tried again.
+    /// The reason for the most recent retry.
     private var lastRefusal: String?
     private var unshown: UInt64 = 0
 
@@ -151,7 +152,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
 
     private var hasArrivals: Bool { schedule.map { $0.due < end } ?? false }
 
-    /// Lets the schedule follow a workload that brings its own times.
+    /// Sets the schedule's due time from a workload that has recorded arrival times.
     /// - Returns: whether the next operation has waited for another one.
     private mutating func followWorkload(_ now: UInt64) -> Bool {
         let arrival = workload.nextArrival(after: schedule?.elapsed(at: now) ?? 0)
@@ -160,7 +161,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         return arrival?.wasHeld ?? false
     }
 
-    /// - Returns: when the next operation is due, if only that is waited for.
+    /// - Returns: when the next operation is due, if the loop waits only for that time; otherwise `UInt64.max`.
     private mutating func beginOperations(_ now: UInt64) throws -> UInt64 {
         if let due = besideSchedule?.due, due <= now, now < end, clients[plan.clients].due == 0 {
             besideSchedule?.advance()
@@ -235,11 +236,11 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
             if plan.onInterruption != .ignore { try Interruption.check() }
             result.all.fail(from: due, at: now, mayBeApplied: false, times: count)
             live.add(error: UInt64(count * weight))
-            note("never sent: no client was free for what was due")
+            note("never sent: no client was free when the operation was due")
         }
     }
 
-    /// - Returns: how many operations it has passed.
+    /// - Returns: the number of operations skipped.
     private mutating func skipArrivals(before limit: UInt64, at now: UInt64) -> Int? {
         guard isRecorded else { return schedule?.skip(before: min(limit, end)) }
         workload.dropArrival()
@@ -333,7 +334,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
 
     // MARK: deadlines
 
-    /// - Returns: false if only events are missing, and for too long. The workload then names them.
+    /// - Returns: false if the loop waits only for events, and they are overdue. The workload then reports them.
     private mutating func tick(_ now: UInt64) throws -> Bool {
         if plan.onInterruption != .ignore { try Interruption.check() }
         if let failure = workload.failure { throw failure }

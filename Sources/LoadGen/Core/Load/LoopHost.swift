@@ -2,7 +2,7 @@
 // calculated. A loop must read no other clock.
 import Base
 
-/// Where a loop gets its time and its connections. Times are nanoseconds, always above zero.
+/// The source of a loop's time and connections. Times are nanoseconds, always above zero.
 package protocol LoopHost: Sendable {
     func now() -> UInt64
 

@@ -34,13 +34,14 @@ package struct LoopPlan: Sendable {
     package var windowSeconds: Double
     /// Nil for a closed loop, in which each client goes on as soon as it has its answer.
     package var pace: Pace?
-    /// The pace of one more client, which has the highest number. It skips what it has no time for.
+    /// The rate of one extra client, which has the highest client number. It has one operation at a time, so it may
+    /// fall behind this rate.
     package var besidePerSecond: Double?
     /// An operation is given up after this long, and one that is due waits this long for a free client.
     package var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
     /// A request without an answer for this long has an unknown outcome. The workload may then repeat it elsewhere.
     package var attemptSeconds: Double = .infinity
-    /// The load fails if it has work and gets no good answer for this long.
+    /// The load fails if it has operations pending and gets no successful answer for this long.
     package var silenceSeconds: Double = .infinity
     package var onInterruption: InterruptionRule = .fail
     package var control: LoopControl?
@@ -66,7 +67,8 @@ package struct Acknowledgement: Hashable, Sendable {
     }
 }
 
-/// What a loop shares with the thread that injects faults. It keeps 16 bytes for each success, so it suits low rates.
+/// The state that a loop shares with the thread that injects faults. It keeps 16 bytes for each success, so it suits
+/// low rates.
 package final class LoopControl: Sendable {
     private let stopping: Atomic<Bool> = Atomic(false)
     private let log: Mutex<[Acknowledgement]> = Mutex([])

@@ -1,25 +1,27 @@
-// What a loop counts and times, in constant memory.
+// The counts and latencies of a loop, in constant memory.
 //
-// The rate comes from the operations that end well inside the window. A closed loop times each operation from its
-// beginning, also one that ends after the window, or a stall across the window's end would be missing. An open loop
-// times each operation that was due inside the window from that moment. In both, a failed operation counts with the
-// time that it waited.
+// The rate comes from the operations that succeed inside the window. A closed loop times each operation from its start.
+// That includes an operation that ends after the window; otherwise a stall across the window's end would be missed. An
+// open loop times each operation that was due inside the window from its due time. In both loops, a failed operation
+// counts with the time that it waited.
 package import LabKit
 
 package struct LoopTally: Sendable {
-    /// Moments at which the queue of an open loop is measured, from the window's beginning to its end.
+    /// How many times the queue of an open loop is sampled, from the window's beginning to its end.
     private static let backlogSamples: Int = 11
 
     /// In nanoseconds of the wire's clock.
     package private(set) var window: Range<UInt64>
     package let isPaced: Bool
-    /// What one operation counts for in `counts` and `completed`.
+    /// The count that one operation adds to `counts` and `completed`.
     package let weight: Int
-    /// Of a closed loop: successes inside the window, and all failures. Of an open loop: what was due inside it.
+    /// A closed loop counts the successes inside the window, and all failures. An open loop counts the operations that
+    /// were due inside the window.
     package private(set) var counts: OperationCounts = OperationCounts()
     /// Successes inside the window.
     package private(set) var completed: UInt64 = 0
-    /// Of the successes in `counts`: those whose last reply had a value, and those that found no key.
+    /// The hits and misses among the successes in `counts`. An operation is a hit if its last reply had a value, and a
+    /// miss if that reply found no key.
     package private(set) var reads: ReadCounts = ReadCounts()
     package private(set) var latencies: LatencyHistogram = LatencyHistogram()
     /// The delay from an operation's due time until an idle client began it.
@@ -46,7 +48,7 @@ package struct LoopTally: Sendable {
     }
 
     /// - Parameters:
-    ///   - from: when it was due; in a closed loop, when it began.
+    ///   - from: when the operation was due; in a closed loop, when it began.
     ///   - weight: nil for the usual one.
     ///   - isHit: whether it found a value; nil unless it ended with a read.
     package mutating func succeed(from: UInt64, at time: UInt64, weight: Int? = nil, isHit: Bool? = nil) {
@@ -128,7 +130,7 @@ package struct LoopResult: Sendable {
     package var all: LoopTally
     /// One for each of the workload's kinds.
     package var kinds: [LoopTally]
-    /// Of the client beside the others.
+    /// The tally of the extra client; see `LoopPlan.besidePerSecond`.
     package var beside: LoopTally?
     /// Empty for a closed loop.
     package var clientUse: ClientUse
@@ -145,7 +147,7 @@ package struct LoopResult: Sendable {
         ended = time
     }
 
-    /// A failed check if an open loop had too few clients for `rate`, in which each record of a batch counts.
+    /// Returns a failed check if an open loop had too few clients for `rate`. That rate counts each record of a batch.
     package func clientCheck(rate: Double) -> Check? {
         // A changing rate needs clients for its peak, so it is judged as if all its operations had come at that rate.
         let peak = max(rate, all.course?.peakPerSecond ?? 0)

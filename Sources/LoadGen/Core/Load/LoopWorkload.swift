@@ -1,6 +1,6 @@
-// What a load does, apart from when it does it (`LoopPlan`) and from the protocol that carries it (`Wire`).
+// The operations of a load. `LoopPlan` decides when they run, and a `Wire` carries them in some protocol.
 
-/// One request, in no protocol. Unsafe: its pointers are valid only during the call that gets it.
+/// One request, independent of any protocol. Unsafe: its pointers are valid only during the call that gets it.
 package enum Request {
     case get(key: UnsafeRawBufferPointer)
     /// - Parameter expirySeconds: 0 for a key that stays.
@@ -47,10 +47,10 @@ package enum Reply {
     }
 }
 
-/// What a good reply means for its operation.
+/// The effect of a successful reply on its operation.
 package enum Completion: Hashable {
     case done
-    /// Done, and it counts for so many in place of the workload's weight. With 0 it is neither counted nor timed.
+    /// Done, with this weight instead of the workload's. With 0, the operation is neither counted nor timed.
     case weighing(Int)
     /// The operation goes on with another request.
     case continues
@@ -58,7 +58,7 @@ package enum Completion: Hashable {
     case mismatch
 }
 
-/// The next operation of a workload that brings its own times.
+/// The next operation of a workload that has recorded arrival times.
 package struct RecordedArrival {
     /// When it is due, since the loop began.
     package var nanoseconds: UInt64
@@ -72,11 +72,11 @@ package struct RecordedArrival {
 package protocol LoopWorkload {
     /// The most bytes that `request(_:in:)` writes.
     var scratchBytes: Int { get }
-    /// What one operation counts for: the records of a batch.
+    /// The count that one operation adds to the results, such as the records of a batch.
     var weight: Int { get }
     /// The number of kinds of operations that have latencies of their own; 0 if all are alike.
     var kinds: Int { get }
-    /// Why the load must end.
+    /// The reason why the load must end, if there is one.
     var failure: LoadGenError? { get }
     /// Whether nothing is left to begin. The loop then ends before its window.
     var isExhausted: Bool { get }
@@ -88,20 +88,20 @@ package protocol LoopWorkload {
     /// For ``Arrivals/recorded``: the operation that `begin` would choose; nil if none can begin.
     /// - Parameter nanoseconds: the time since the loop began.
     mutating func nextArrival(after nanoseconds: UInt64) -> RecordedArrival?
-    /// Gives that operation up.
+    /// Drops the operation that `nextArrival(after:)` describes.
     mutating func dropArrival()
     /// Chooses the client's next operation.
     /// - Returns: its kind, below `kinds`.
     mutating func begin(_ client: Int, due: UInt64) -> Int
     /// The current request of the client's operation; asked again for each attempt.
     func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request
-    /// Handles a reply that is no failure.
+    /// Handles a successful reply.
     mutating func complete(_ client: Int, _ reply: Reply) throws -> Completion
     /// Whether a request that may have been done can be sent again without harm. If so, it will be.
     mutating func mayRepeat(_ client: Int) -> Bool
     /// The client's operation ended without success.
     mutating func abandon(_ client: Int, mayBeApplied: Bool)
-    /// Handles what the wire delivers for a number above those of the clients, such as the events of a watch.
+    /// Handles a reply whose number is above those of the clients, such as the events of a watch.
     mutating func observe(_ stream: Int, _ reply: Reply, at time: UInt64, window: Range<UInt64>) throws
 }
 

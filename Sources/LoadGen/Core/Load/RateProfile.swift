@@ -22,7 +22,7 @@ package struct RateProfile: Hashable, Sendable {
 
     /// Parses phases such as `1k:5s,1k..20k:30s`.
     /// - Parameters:
-    ///   - duration: the user's, to which the phases are repeated or cut; nil runs them once.
+    ///   - duration: the user's `--duration`. The phases are repeated or cut to fit it; nil runs them once.
     ///   - usualSeconds: the length of a lone ramp that has no time, if there is no `duration`.
     package init(parsing text: String, duration: Double?, usualSeconds: Double) throws(LoadGenError) {
         let words = text.split(separator: ",").map { TypedValue.trimmed(String($0)) }
@@ -48,7 +48,7 @@ package struct RateProfile: Hashable, Sendable {
         guard (0.1...Self.secondsMax).contains(seconds) else {
             throw .usage("the phases of --rate must last between 0.1 and 3600 seconds together")
         }
-        guard meanPerSecond * seconds >= 1 else { throw .usage("--rate offers nothing; \(Self.example)") }
+        guard meanPerSecond * seconds >= 1 else { throw .usage("--rate sends no operation; \(Self.example)") }
     }
 
     private static func phase(_ text: String, seconds usual: Double?) throws(LoadGenError) -> RatePhase {
@@ -73,7 +73,7 @@ package struct RateProfile: Hashable, Sendable {
     /// The rate of the warm-up.
     package var firstPerSecond: Double { phases[0].fromPerSecond }
 
-    /// The same course with other rates.
+    /// The same phases with all rates multiplied by `factor`.
     package func scaled(by factor: Double) -> RateProfile {
         RateProfile(
             phases: phases.map {
@@ -81,7 +81,7 @@ package struct RateProfile: Hashable, Sendable {
             })
     }
 
-    /// As `--rate` takes it.
+    /// The profile in the syntax of `--rate`.
     package var argument: String {
         func number(_ value: Double) -> String { Int(exactly: value).map(String.init) ?? "\(value)" }
         return phases.map { phase in

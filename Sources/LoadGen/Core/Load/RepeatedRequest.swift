@@ -4,7 +4,7 @@ import LabKit
 
 /// A request in a text protocol.
 package struct PeerRequest: Sendable {
-    /// Before the first request on a connection, as NATS wants it.
+    /// The bytes to send before the first request on a connection, as NATS requires.
     var greeting: [UInt8]
     package var bytes: [UInt8]
 
@@ -82,7 +82,7 @@ package struct RepeatedRequest: LoopWorkload {
         if mayBeApplied { isGreeted = false }
     }
 
-    /// Asks until the answer is good; a server that does not listen yet is waited for.
+    /// Repeats the request until `isAnswer` accepts a reply. It also waits for a server that does not listen yet.
     package static func ask(
         _ address: SocketAddress, _ request: PeerRequest, seconds: Double,
         until isAnswer: @escaping @Sendable (String) -> Bool

@@ -6,7 +6,7 @@ import Glibc
 package enum SignalThread {
     private static let isRunning: Void = begin()
 
-    /// How long after the first signal a program's further signals belong to the same request.
+    /// For this long after the first signal, further signals from a program count as the same request.
     private static let echoSecondsMax: Double = 1
 
     /// Whether a later signal only repeats the first: `timeout` signals the process and then its group. A key press

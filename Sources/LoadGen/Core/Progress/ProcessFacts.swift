@@ -1,5 +1,5 @@
-// What /proc says of this process: bytes handed to the disk's cache, and the most memory it ever held. A fact that the
-// system does not give is nil, never a guess.
+// Reads facts about this process from /proc: the bytes that it wrote to the page cache, and its peak memory. A fact
+// that the system does not give is nil, never a guess.
 package import Glibc
 
 package enum ProcessFacts {

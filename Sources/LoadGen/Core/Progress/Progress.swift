@@ -1,6 +1,6 @@
-// What a person sees while a run goes on: on a terminal one block that is redrawn, elsewhere one line a second.
-// `--progress` chooses another form. Everything goes to standard error. Shows only what LiveCounters and /proc say;
-// results come from elsewhere.
+// The progress display of a run: a block that is redrawn on a terminal, and one line a second elsewhere. `--progress`
+// chooses another form. Everything goes to standard error. The display uses only `LiveCounters` and /proc; results come
+// from elsewhere.
 import Base
 package import Glibc
 package import LabKit
@@ -51,7 +51,7 @@ package final class Progress: Sendable {
         let interval = self.style == .tty ? Progress.terminalInterval : Progress.lineInterval
         say(self.header)
         guard style != .steps else { return }
-        // Not joined: it only reads, and ends by itself after `stop`.
+        // The thread is not joined: it only reads, and ends by itself after `stop`.
         WorkerThread(name: "progress") { [self] in
             while !state.withLock({ $0.isStopped }) {
                 MonotonicClock.sleep(seconds: interval)
@@ -60,7 +60,8 @@ package final class Progress: Sendable {
         }
     }
 
-    /// - Parameter loop: pass it if latencies count from the due time. An aborted run has no result that says so.
+    /// - Parameter loop: pass it if latencies count from the due time. An aborted run has no result from which a report
+    ///   could learn that.
     package func begin(
         _ name: String, _ note: String, seconds: Double, live: LiveCounters?, loop: ScenarioResult.Loop? = nil
     ) {
@@ -98,7 +99,7 @@ package final class Progress: Sendable {
         recorder.watch(nodes)
     }
 
-    /// - Returns: how the run went over time.
+    /// - Returns: the run's time series.
     @discardableResult package func stop() -> RunSeries {
         state.withLock { state in
             state.isStopped = true

@@ -1,4 +1,4 @@
-// The forms of the progress display, and the lines of its form for programs: one JSON object for each event.
+// The styles of the progress display, and the lines of its JSON style: one object for each event.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -57,7 +57,7 @@ struct ProgressEvent: Encodable {
         maximumSeconds = Double(snapshot.maximum) / 1e9
     }
 
-    /// With its line feed; empty when a number is not finite.
+    /// The event as JSON, with its line feed; empty when a number is not finite.
     var line: String {
         let encoder = JSONEncoder()
         encoder.keyEncodingStrategy = .convertToSnakeCase

@@ -5,7 +5,7 @@ package import Glibc
 package import LabKit
 import Synchronization
 
-/// One for a run. Scenarios follow each other; each begins an interval of its own.
+/// A run has one recorder. Scenarios follow each other, and each begins a new interval.
 package final class SeriesRecorder: Sendable {
     private struct Subject {
         var series: ScenarioSeries

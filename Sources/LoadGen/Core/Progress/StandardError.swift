@@ -1,4 +1,4 @@
-// Words for the person at the terminal go to standard error; standard output carries results only.
+// Messages for the user go to standard error; standard output carries results only.
 import Glibc
 
 package enum StandardError {

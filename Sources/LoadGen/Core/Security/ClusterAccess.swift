@@ -35,7 +35,7 @@ package struct AccessOptions: ParsableArguments, SecurityFlags {
     }
 }
 
-/// What a client needs to be let in. The empty value connects in plain text, without credentials.
+/// The TLS settings and credentials of a client. The empty value connects in plain text, without credentials.
 package struct ClusterAccess: Sendable {
     package private(set) var tls: ClientTLS?
     package var credentials: Credentials?
@@ -47,7 +47,7 @@ package struct ClusterAccess: Sendable {
     private(set) var grpcContext: NIOSSLContext?
     /// The flags that give another LoadGen process the same access.
     package private(set) var arguments: [String] = []
-    /// The word in a result's identity; nil without TLS.
+    /// The security level, as a result's identity names it; nil without TLS.
     package private(set) var label: String?
 
     private static let shared = Mutex(ClusterAccess())

@@ -7,7 +7,7 @@ import NIOSSL
 
 /// One thread creates, uses and releases a session.
 final class TLSSession {
-    /// Room for about two TLS records of the largest size.
+    /// The read buffer holds about two TLS records of the largest size.
     private static let readBytes = 32 * 1024
 
     private let socket: Int32
@@ -36,7 +36,7 @@ final class TLSSession {
         _ = try? channel.finish(acceptAlreadyClosed: true)
     }
 
-    /// The socket did not take all at the last flush.
+    /// Whether the last flush left bytes that the socket did not accept.
     private(set) var hasUnsentBytes: Bool = false
 
     /// Encrypts a request; during the handshake the request waits. The bytes are copied.
@@ -44,7 +44,7 @@ final class TLSSession {
         text.context?.writeAndFlush(NIOAny(ByteBuffer(bytes: bytes)), promise: nil)
     }
 
-    /// Sends what the socket takes. False when the connection is broken.
+    /// Sends as many bytes as the socket accepts. False when the connection is broken.
     func flush() -> Bool {
         defer { hasUnsentBytes = records.unsent.readableBytes > 0 }
         while records.unsent.readableBytes > 0 {
@@ -74,8 +74,8 @@ final class TLSSession {
     }
 }
 
-/// Stands where the socket would. It and ``IncomingText`` bypass the channel's own queues, which are made for tests and
-/// cost more than the encryption of a small request.
+/// Collects encrypted records in place of a socket. This handler and ``IncomingText`` bypass the channel's own queues,
+/// which are made for tests and cost more than the encryption of a small request.
 private final class OutgoingRecords: ChannelOutboundHandler {
     typealias OutboundIn = ByteBuffer
 

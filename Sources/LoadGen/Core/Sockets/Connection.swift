@@ -10,7 +10,7 @@ final class Connection {
         case closed, connecting, open
     }
 
-    /// What follows the TCP connection.
+    /// The protocol that is set up once TCP is connected.
     enum Handshake {
         /// The connection signs in.
         case resp
@@ -122,7 +122,7 @@ final class Connection {
 
     var hasUnsentBytes: Bool { tls?.hasUnsentBytes ?? (outgoingStart < outgoingEnd) }
 
-    /// What was written and not flushed; valid until the next write.
+    /// The bytes that were written and not flushed; valid until the next write.
     var unsent: UnsafeRawBufferPointer { UnsafeRawBufferPointer(rebasing: outgoing[outgoingStart..<outgoingEnd]) }
 
     /// Lets `fill` append at most `bytesMax` bytes to what the next `flush()` sends; it returns how many it wrote. The
@@ -146,7 +146,7 @@ final class Connection {
         }
     }
 
-    /// Sends what the socket takes. False when the connection is broken.
+    /// Sends as many bytes as the socket accepts. False when the connection is broken.
     func flush() -> Bool {
         if let tls {
             if outgoingEnd > 0 { tls.write(UnsafeRawBufferPointer(rebasing: outgoing[..<outgoingEnd])) }

@@ -8,7 +8,7 @@ struct ConnectionSet: ~Copyable {
         case nothing
         /// The connection is ready for its first request.
         case opened
-        /// Replies may have arrived. They are valid even if the connection has ended behind them.
+        /// Replies may have arrived. They are valid even if the connection has ended after them.
         case received(isAlive: Bool)
         /// - Parameter refusal: why a certificate or the credentials were refused.
         case broken(refusal: String?)

@@ -2,7 +2,7 @@
 import Glibc
 
 package enum DescriptorLimit {
-    /// For logs, probes, pipes and the libraries' own connections.
+    /// Descriptors set aside for logs, probes, pipes and the libraries' own connections.
     private static let reserve: Int = 64
 
     /// Makes sure that this process may open `connections` sockets. Raises the soft limit if it must.

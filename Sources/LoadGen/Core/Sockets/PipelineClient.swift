@@ -1,5 +1,5 @@
 // Sends RESP commands to one node as a pipeline, and waits for their replies. It is for checks, not for load. It never
-// sends a command twice, and never takes a late reply for that of a later command.
+// sends a command twice, and never mistakes a late reply for that of a later command.
 import Base
 
 /// One connection, which is opened again after a failure. It blocks its thread.
@@ -33,7 +33,7 @@ package struct PipelineClient: ~Copyable {
         return connections.send(0)
     }
 
-    /// Consumes the complete replies. Returns false if the bytes are no reply.
+    /// Consumes the complete replies. Returns false if the bytes are not a valid reply.
     private func parse(into values: inout [String?]) -> Bool {
         while true {
             let bytes = connections[0].received

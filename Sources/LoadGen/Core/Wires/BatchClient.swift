@@ -1,10 +1,10 @@
-// What loads on topics need of a client, so that the same load runs by gRPC and by Kafka's protocol.
+// The client interface of loads on topics, so that the same load runs over gRPC and over Kafka's protocol.
 package import StrataClient
 
 /// Receives the offset of a batch's first record or why it has none, once and on any thread. It must not block.
 package typealias BatchCompletion = @Sendable (_ id: UInt64, _ result: Result<UInt64, ClientError>) -> Void
 
-/// What a producer waits for.
+/// The acknowledgement that a producer waits for.
 package enum ProducerAcks: String, CaseIterable, Sendable {
     case none, leader, quorum
 }
@@ -24,8 +24,8 @@ package protocol BatchClient: Sendable {
 
     /// Reads raw batches.
     /// - Parameters:
-    ///   - offset: where to begin, to follow the partition until the task is cancelled. Nil reads all that is there.
-    ///   - body: gets one or more whole batches, and returns the offset behind them, or nil to stop.
+    ///   - offset: where to begin following the partition until the task is cancelled. Nil reads all present batches.
+    ///   - body: gets one or more whole batches, and returns the offset after them, or nil to stop.
     func readBatches(
         topic: String, partition: UInt32, following offset: UInt64?,
         _ body: @escaping @Sendable ([UInt8]) throws -> UInt64?

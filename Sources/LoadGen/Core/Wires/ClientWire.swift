@@ -1,11 +1,11 @@
-// Keys through the Swift client, for a cluster that has no RESP listener, and the mailbox by which a client library's
-// threads answer the load's thread.
+// Sends key requests through the Swift client, for a cluster that has no RESP listener. This file also has the mailbox
+// through which a client library's threads answer the load's thread.
 import Base
 import Dispatch
 import StrataClient
 import Synchronization
 
-/// Answers from any thread. The requests in flight bound their number.
+/// Collects answers from any thread. The requests in flight bound their number.
 final class Mailbox<Answer: Sendable>: Sendable {
     private struct State {
         var answers: [(answer: Answer, time: UInt64)] = []

@@ -1,5 +1,6 @@
 // The client's side of one gRPC connection, as HTTP/2 frames (RFC 9113) without a socket. A call is an entry in a
-// table. A client library costs more processor time for a call than the servers do, so it would measure itself.
+// table. A client library uses more processor time for a call than the servers do, so with a library LoadGen would
+// measure itself.
 import NIOCore
 import NIOHPACK
 
@@ -8,7 +9,7 @@ struct GRPCSession {
         case data = 0, headers = 1, reset = 3, settings = 4, ping = 6, goAway = 7, windowUpdate = 8
     }
 
-    /// What came on a stream.
+    /// A message or a failure that arrived on a stream.
     enum Answer {
         /// Unsafe: valid only during the call that delivers it.
         case message(UnsafeRawBufferPointer)
@@ -25,7 +26,7 @@ struct GRPCSession {
 
     private struct Stream {
         var sendWindow: Int
-        /// The answer to a call whose request has ended waits for the call's status.
+        /// The call has one message each way. Its answer is held until the call's status arrives.
         var isUnary: Bool
         var received: [UInt8] = []
         var uncreditedBytes: Int = 0
@@ -38,7 +39,7 @@ struct GRPCSession {
     private static let priority: UInt8 = 0x20
     private static let frameHeadBytes: Int = 9
     private static let messageHeadBytes: Int = 5
-    /// The size that every peer accepts, and that this side does not raise.
+    /// The frame size that every peer accepts. This side does not raise it.
     private static let frameBytesMax: Int = 16_384
     private static let firstWindowBytes: Int = 65_535
     private static let receiveWindowBytes: Int = 1 << 30
@@ -78,7 +79,7 @@ struct GRPCSession {
     /// - Parameter isUnary: the call has one message each way.
     mutating func open(_ path: String, isUnary: Bool) throws -> Int {
         let id = nextStream
-        guard id <= Int32.max else { throw LoadGenError.failed("a connection has run out of streams; measure shorter") }
+        guard id <= Int32.max else { throw LoadGenError.failed("a connection ran out of streams; lower --duration") }
         nextStream += 2
         streams[id] = Stream(sendWindow: newStreamWindow, isUnary: isUnary)
         write(.headers, flags: Self.endHeaders, on: id, try headerBlock(path))

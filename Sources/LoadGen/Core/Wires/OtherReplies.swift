@@ -3,7 +3,7 @@
 import Glibc
 
 extension RESPParse {
-    /// Looks at the first reply in `bytes`, in any of the three protocols.
+    /// Parses the first reply in `bytes`, in any of the three protocols.
     static func first(in bytes: UnsafeRawBufferPointer) -> RESPParse {
         switch bytes.first {
         case UInt8(ascii: "H"): HTTPReplyParser.parse(bytes)

@@ -1,7 +1,8 @@
 // Single records through one `Producer` of the Swift client, which forms the batches. Each record has its own receipt.
 //
-// The producer's tasks run on the load's thread. A program's senders go on before the producer sends its next batch. If
-// their answers had to cross to another thread first, each batch would leave half full, and the rate would halve.
+// The producer's tasks run on the load's thread. In a real program, the senders continue before the producer sends its
+// next batch. If their answers first had to cross to another thread, each batch would leave half full, and the rate
+// would halve.
 import Base
 import StrataClient
 import Synchronization
@@ -27,7 +28,7 @@ package final class ProducerWire: Wire {
 
         func run(_ job: UnownedJob) { job.runSynchronously(on: asUnownedTaskExecutor()) }
 
-        /// Without a client nothing is answered, and the loop gives the records up.
+        /// If no client can be created, nothing is answered, and the loop abandons the records.
         func produce(_ turns: AsyncStream<Turn>, to topic: String, at endpoints: [String]) async {
             try? await withStrataClient(endpoints) { client in
                 try await withTaskExecutorPreference(self) {
@@ -41,7 +42,7 @@ package final class ProducerWire: Wire {
             hasEnded.store(true, ordering: .releasing)
         }
 
-        /// Records without a key stay with one partition for long, so their receipts come in order.
+        /// Records without a key stay with one partition for a long time, so their receipts come in order.
         private func send(_ turn: Turn, to topic: String, _ producer: Producer) async {
             var receipts: [(Ticket, PendingReceipt)] = []
             receipts.reserveCapacity(turn.count)
@@ -64,12 +65,12 @@ package final class ProducerWire: Wire {
     }
 
     private let tasks: Tasks
-    /// The clients bound what it holds.
+    /// The number of clients bounds the records in this stream.
     private let turns: AsyncStream<Turn>.Continuation
     private var due: Turn = []
-    /// Jobs that wait until the senders that were just answered have gone on.
+    /// Jobs that wait until the senders that were just answered have continued.
     private var ready: ArraySlice<UnownedJob> = []
-    /// By client, the number of the only answer that it still takes.
+    /// For each client, the number of the ticket whose answer it awaits. Answers to other tickets are ignored.
     private var awaited: [UInt64]
 
     package init(endpoints: [String], topic: String, clients: Int) {

@@ -10,7 +10,8 @@ extension ProtobufReader {
         return field
     }
 
-    /// A reader that stands at the first field with this number, or at a default value without one.
+    /// Returns a reader at the first field with this number. If there is no such field, the reader gives default
+    /// values.
     static func find(_ field: UInt64, in bytes: UnsafeRawBufferPointer) throws(LoadGenError) -> ProtobufReader {
         var reader = ProtobufReader(bytes)
         while let found = try reader.next() {

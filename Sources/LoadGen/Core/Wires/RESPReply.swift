@@ -27,7 +27,7 @@ package struct RESPReply {
     var byteCount: Int
 }
 
-/// What is at the start of a receive buffer.
+/// The result of parsing the start of a receive buffer.
 enum RESPParse {
     case reply(RESPReply)
     /// More bytes are needed.
@@ -43,7 +43,7 @@ enum RESPParser {
     /// The deepest nesting of arrays. A deeper reply counts as malformed.
     static let depthMax: Int = 8
 
-    /// Looks at the first reply in `bytes`.
+    /// Parses the first reply in `bytes`.
     /// - Complexity: O(length of the line, plus 1 for a bulk string); allocates nothing unless malformed.
     static func parse(_ bytes: UnsafeRawBufferPointer) -> RESPParse {
         guard bytes.count >= 3 else { return .incomplete }

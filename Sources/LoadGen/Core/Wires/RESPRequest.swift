@@ -5,7 +5,7 @@ package struct RESPRequest {
     private let buffer: UnsafeMutableRawBufferPointer
     package private(set) var byteCount = 0
 
-    /// Room for every byte of framing that a command of five arguments needs, beside the arguments.
+    /// The most bytes of framing that a command of five arguments needs, in addition to the arguments.
     package static let overheadBytes = 96
 
     package init(into buffer: UnsafeMutableRawBufferPointer) {
@@ -38,7 +38,7 @@ package struct RESPRequest {
     }
 
     /// `DEL key …`
-    /// - Parameter keys: of `keyBytes` each, back to back.
+    /// - Parameter keys: the keys back to back, each `keyBytes` long.
     static func delete(
         _ keys: UnsafeRawBufferPointer, of keyBytes: Int, into buffer: UnsafeMutableRawBufferPointer
     ) -> Int {

@@ -22,13 +22,13 @@ final class SocketWire: Wire {
         var endpoint: Int
         /// Nil unless the connection is open.
         var dialect: (any Dialect)?
-        /// 0 unless it waits to connect.
+        /// When to connect again; 0 unless the link is waiting to connect.
         var connectAt: UInt64 = 0
         var wasOpen: Bool = false
         var hasOutput: Bool = false
     }
 
-    /// Before a broken connection tries the next endpoint, or its own again.
+    /// The pause before a broken connection tries the next endpoint, or the same one again.
     private static let pauseNanoseconds: (next: UInt64, same: UInt64) = (5_000_000, 20_000_000)
 
     private let route: Route
@@ -37,7 +37,7 @@ final class SocketWire: Wire {
     /// Requests in flight on one connection.
     private let depth: Int
     private var links: [Link]
-    /// For each endpoint, its open connections, once for each further request that they can take.
+    /// For each endpoint, its open connections. A connection appears once for each further request that it can accept.
     private var free: [[Int]]
     private var freeCount: Int = 0
     private var nextEndpoint: Int = 0
@@ -47,7 +47,7 @@ final class SocketWire: Wire {
     /// Clients whose connection broke, and that have not been told yet.
     private var lost: [Int] = []
     private var nextConnect: UInt64
-    /// The next slot to look at, and the time, of the last wait that found a socket ready.
+    /// The next slot to check, and the time of the last wait that found a socket ready.
     private var ready: (slot: Int, time: UInt64)
     private(set) var unconnected: Int
     private(set) var problem: String?

@@ -1,10 +1,10 @@
-// Runs the operations of an asynchronous client library on the load loop. Each client is a task that waits for its
-// turn, performs one operation and reports it. The loop has the schedule, the deadlines and the counts.
+// Runs the operations of an asynchronous client library on the load loop. Each client is a task that waits until an
+// operation is due, performs it and reports it. The loop owns the schedule, the deadlines and the counts.
 import Base
 import Synchronization
 
 package final class TaskWire: Wire {
-    /// What the tasks know of the loop.
+    /// The tasks' interface to the loop. It tells a task when to begin an operation, and receives the result.
     package final class Turns: Sendable {
         fileprivate enum Event {
             case done(weight: Int)
@@ -86,7 +86,7 @@ package final class TaskWire: Wire {
     }
 
     private let turns: Turns
-    /// By client: whether its task has an operation, and what the loop awaits.
+    /// The state of each client: whether its task has an operation, and which operation the loop awaits.
     private var states: [State]
 
     private enum State {
@@ -130,7 +130,7 @@ package final class TaskWire: Wire {
     }
 
     package func exchange(until deadline: UInt64, _ answer: (Int, Reply, UInt64) throws -> Void) throws {
-        // The loop passes what comes for a number above its clients to the workload.
+        // The loop passes a reply to the workload's `observe` if its number is above those of the clients.
         let stream = states.count + 1
         for ((client, event), time) in turns.mailbox.drain(until: deadline) {
             switch event {

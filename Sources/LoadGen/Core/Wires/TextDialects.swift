@@ -3,7 +3,7 @@ import Foundation
 
 /// The requests in flight on one connection, oldest first.
 private struct OrderedRequests {
-    /// What a good reply means.
+    /// The kind of reply that a request expects.
     enum Expectation {
         case write, read, anything
     }
@@ -93,7 +93,7 @@ final class NATSDialect: Dialect {
     private let subject: String
     private let inbox: Int = Int.random(in: 0..<1 << 48)
     private var isGreeted: Bool = false
-    /// The line before a record, and the record's size that it is for.
+    /// The `PUB` line that precedes a record, and the record size for which it was built.
     private var head: (bytes: [UInt8], recordBytes: Int) = ([], -1)
     private var requests: OrderedRequests = OrderedRequests()
 

@@ -43,7 +43,7 @@ package final class TopicWire: Wire {
     private let tasks: [Task<Void, Never>]
     private var pending: [Batch: Pending] = [:]
 
-    /// - Parameter readers: of each partition, at most 64.
+    /// - Parameter readers: the number of readers of each partition, at most 64.
     package init(_ logs: [Log], by client: any BatchClient, acks: ProducerAcks, readers: Int) {
         let mailbox = Mailbox<(Batch, Event)>()
         self.mailbox = mailbox
@@ -105,7 +105,7 @@ package final class TopicWire: Wire {
         if let index = pending.firstIndex(where: { $0.value.client == client }) { pending.remove(at: index) }
     }
 
-    /// Batches that were given up are not sent from here on, so that none is stored behind a later read-back.
+    /// Stops the producers, so that no abandoned batch is stored after a later read-back.
     package func close() {
         for producer in producers { producer.finish() }
         for task in tasks { task.cancel() }

@@ -11,7 +11,7 @@ package protocol Wire: AnyObject {
 
     func now() -> UInt64
     /// Queues the request of a client that has none in flight.
-    /// - Parameter isRetry: another server should get it than the last attempt did.
+    /// - Parameter isRetry: whether to send it to a different server than the last attempt.
     func send(_ request: Request, of client: Int, isRetry: Bool) throws
     /// Sends what is queued, and waits until something comes or until `deadline`. `answer` must not call the wire.
     func exchange(until deadline: UInt64, _ answer: (_ client: Int, Reply, _ time: UInt64) throws -> Void) throws
@@ -59,7 +59,8 @@ package struct Route: Sendable {
 
     package var language: Language
     package var endpoints: [SocketAddress]
-    /// Of one thread. Nil for the protocol's habit: one for all calls of gRPC, else one for each client.
+    /// The connections of one thread. Nil means the protocol's default: one for each endpoint with gRPC or etcd's API,
+    /// otherwise one for each client.
     package var connections: Int?
     /// The stream, subject or topic of appended records.
     package var stream: String = ""

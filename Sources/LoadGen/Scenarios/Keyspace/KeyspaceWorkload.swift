@@ -66,7 +66,7 @@ final class KeyspaceWorkload: Sendable {
         try await client.shutdown()
     }
 
-    /// - Parameter settling: whether the cluster is well, so that leases can end and watchers can catch up.
+    /// - Parameter settling: whether the cluster is healthy, so that leases can end and watchers can catch up.
     func stop(settling: Bool) {
         settles.store(settling, ordering: .sequentiallyConsistent)
         isStopped.store(true, ordering: .sequentiallyConsistent)
@@ -132,7 +132,7 @@ final class KeyspaceWorkload: Sendable {
         }
         guard let last else { return }
         await retry(on: endpoints) { node in
-            // A stream tells its position with an event.
+            // A stream reports its position only with an event, so cause one.
             await call(client.blindPut(), on: node)
             return recorded.withLock { $0.watchers.allSatisfy { $0.next > last.revision + 1 } }
         }

@@ -17,7 +17,7 @@ final class LockWorkload: Sendable {
     /// Nil until ``stop(settling:)``; then the time at which the contenders end even if the verdict is inconclusive.
     private let deadline: Mutex<UInt64?> = Mutex(nil)
 
-    /// Besides the one that stalls.
+    /// The number of contenders, not counting the one that stalls.
     private static let contenders: Int = 3
     private static let leaseSeconds: UInt64 = 2
     /// A contender's pause between two holdings. The holdings are for checking, not for load.
@@ -38,7 +38,7 @@ final class LockWorkload: Sendable {
     static func obstacle(on nodes: [NodeProbe], hasOrder: Bool) -> String? {
         guard hasOrder else { return "the hash log keeps no order of keys" }
         let isOld = nodes.contains { $0.answer("GET", "/version", json: "", seconds: 2)?.isOK == false }
-        return isOld ? "a server is too old for them" : nil
+        return isOld ? "a server is too old to have locks" : nil
     }
 
     var verdict: LockVerdict {
@@ -67,7 +67,7 @@ final class LockWorkload: Sendable {
         await client.close()
     }
 
-    /// - Parameter settling: whether the cluster is well, so that a short run can go on until it is conclusive.
+    /// - Parameter settling: whether the cluster is healthy, so that a short run can continue until it is conclusive.
     func stop(settling: Bool) {
         deadline.withLock { $0 = MonotonicClock.now() + (settling ? UInt64(Nemesis.recoverySeconds * 1e9) : 0) }
     }

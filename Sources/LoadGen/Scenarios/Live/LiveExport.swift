@@ -34,7 +34,7 @@ package final class LiveExport: Sendable {
     }
 
     /// Sends the final requests and stops. Waits up to 5 s for each receiver.
-    /// - Parameter results: of the last run, in Prometheus' text format.
+    /// - Parameter results: the last run's results, in Prometheus' text format.
     package func finish(results: String) {
         for pusher in pushers { pusher.stop(results: results) }
         for pusher in pushers { pusher.waitForEnd() }

@@ -4,13 +4,13 @@ import Foundation
 package import LoadCore
 
 package struct LiveOptions: ParsableArguments {
-    @Option(help: "Serve the figures of the run under way to Prometheus at this address, host:port.")
+    @Option(help: "Serve the run's live figures to Prometheus at this address, host:port.")
     var metricsListen: String?
 
-    @Option(help: "Send them to this Prometheus each second: the URL of its remote write, …/api/v1/write.")
+    @Option(help: "Send the live figures to this Prometheus each second: the URL of its remote write, …/api/v1/write.")
     var remoteWrite: String?
 
-    @Option(help: "Send them, and the results at the end, to the Pushgateway at this URL.")
+    @Option(help: "Send the live figures, and the results at the end, to the Pushgateway at this URL.")
     var pushGateway: String?
 
     package init() {}

@@ -20,7 +20,7 @@ protocol MetricsReceiver: Sendable {
     /// Nil when there is nothing to send.
     func request(_ metrics: LiveMetrics, at time: WallTime) throws -> HTTPClient.Request?
     /// The final request, sent when the export stops.
-    /// - Parameter results: of the run, in the text format.
+    /// - Parameter results: the run's results, in Prometheus' text format.
     func lastRequest(_ metrics: LiveMetrics, results: String, at time: WallTime) throws -> HTTPClient.Request?
 }
 

@@ -18,7 +18,7 @@ struct ReplayOptions: ParsableArguments {
     var speed: String?
 
     @Option(
-        help: "For replay: off does not first write the keys that are read before they are written (default: on).",
+        help: "For replay: on first creates the keys that the trace reads before it writes them (default: on).",
         transform: TypedValue.word)
     var preload: String?
 
@@ -97,7 +97,7 @@ struct ReplayPlan: Hashable, Sendable {
 
     /// Infinite for a replay that is as fast as the servers answer.
     func windowSeconds(after warmupSeconds: Double) -> Double {
-        // A microsecond more, so that no rounding puts the last operation behind the window.
+        // A microsecond more, so that no rounding puts the last operation after the window.
         seconds.map { max($0 - warmupSeconds, Self.windowSeconds.lowerBound) + 1e-6 } ?? .infinity
     }
 
@@ -107,7 +107,7 @@ struct ReplayPlan: Hashable, Sendable {
         let all = Double(survey.counts.reduce(0, +))
         func percent(_ kind: OperationKind) -> Double {
             let exact = 100 * Double(survey.counts[kind.rawValue]) / all
-            // A rare kind must not become none.
+            // A rare kind must not be rounded to zero.
             return (1...99).contains(exact) ? (exact * 10).rounded() / 10 : exact
         }
         return KeyValueMix(read: percent(.read), update: percent(.update), delete: percent(.delete))
@@ -132,13 +132,13 @@ struct ReplayPlan: Hashable, Sendable {
         ]
     }
 
-    /// What `--dry-run` says about the trace, as comments of a workload file.
+    /// The remarks of `--dry-run` about the trace, as comments of a workload file.
     var remarks: String {
         let length = seconds.map { " It takes \(LoadCourse.text(seconds: $0)) s." } ?? ""
         return (["\(text): \(mix.text).\(length)"] + summary().sentences).map { "# \($0)\n" }.joined()
     }
 
-    /// - Parameter more: what only the run has shown.
+    /// - Parameter more: further notes that are known only after the run.
     func summary(adding more: [String] = []) -> ReplaySummary {
         func commands(_ counts: [String: UInt64]) -> [ReplaySummary.Command] {
             counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { .init(name: $0.key, count: $0.value) }
@@ -152,7 +152,7 @@ struct ReplayPlan: Hashable, Sendable {
         }
         if findings.disordered > 0 {
             let count = NumberText.grouped(findings.disordered)
-            notes.append("Lines with an earlier time than one above them, which keep their place: \(count).")
+            notes.append("Lines that are out of time order, and are replayed in file order: \(count).")
         }
         if let line = findings.unfinishedLine { notes.append("Line \(line) is cut off, and is left out.") }
         if !findings.ignoredColumns.isEmpty {
@@ -160,7 +160,7 @@ struct ReplayPlan: Hashable, Sendable {
             notes.append("Columns that are not used: \(names).")
         }
         if preloads, survey.keys > KeyFilter.keysUsualMax {
-            notes.append("With so many keys, some that are read before they are written are not written first.")
+            notes.append("The trace has so many keys that the preload misses a few of them.")
         }
         return ReplaySummary(
             format: findings.format.rawValue, speed: speed, operations: survey.operations, preloadedKeys: preloadedKeys,

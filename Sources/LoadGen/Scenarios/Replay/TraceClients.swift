@@ -11,7 +11,7 @@ struct TraceClients: LoopWorkload {
         var writes: Int = 0
         /// A write has overlapped another operation, so the order of their effects is unknown.
         var isContended: Bool = false
-        /// Operations that are due and wait for those.
+        /// Operations that are due, and wait for the key's earlier operations.
         var held: ArraySlice<TraceOperation> = []
 
         func admits(_ kind: OperationKind) -> Bool { writes == 0 && (kind == .read || reads == 0) }
@@ -22,7 +22,7 @@ struct TraceClients: LoopWorkload {
         }
     }
 
-    /// When so many operations wait for their keys, the whole trace waits.
+    /// When this many operations wait for their keys, the whole trace waits.
     static let heldMax: Int = 16_384
 
     private(set) var ledger: TraceLedger
@@ -30,11 +30,11 @@ struct TraceClients: LoopWorkload {
     /// Operations that were taken from the source, and those of them that waited for their key.
     private(set) var taken: UInt64 = 0
     private(set) var delayed: UInt64 = 0
-    /// Of the successes, by the raw value of their kind.
+    /// The totals of the successful operations, by the raw value of their kind.
     private(set) var payloads: [(operations: Int, bytes: Int)] = OperationKind.allCases.map { _ in (0, 0) }
     private let isPaced: Bool
     private let keepsOrder: Bool
-    /// Nil after its end.
+    /// Nil after the source has ended.
     private var source: Source?
     /// The next operation of the source.
     private var head: TraceOperation?
@@ -48,7 +48,7 @@ struct TraceClients: LoopWorkload {
 
     /// - Parameters:
     ///   - isPaced: whether operations are due at their `nanoseconds`, or at once.
-    ///   - source: its expiries are whole seconds.
+    ///   - source: gives the operations. Their expiries must be whole seconds.
     init(_ ledger: TraceLedger, clients: Int, isPaced: Bool, keepsOrder: Bool = true, source: @escaping Source) {
         (self.ledger, self.isPaced, self.keepsOrder, self.source) = (ledger, isPaced, keepsOrder, source)
         current = Array(repeating: nil, count: clients)

@@ -1,4 +1,4 @@
-// Reads a trace on a thread of its own, a bounded way ahead of the replay, and gives each operation its exact time.
+// Reads a trace on its own thread, a bounded distance ahead of the replay, and gives each operation its exact time.
 import Base
 import Dispatch
 import LoadCore

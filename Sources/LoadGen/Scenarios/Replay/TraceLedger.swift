@@ -1,5 +1,5 @@
 // Makes the keys and values of a replay, and checks what reads return. Its memory is fixed, so it knows the last write
-// of only a sample of the keys. Of the others, it checks that a value belongs to its key.
+// of only a sample of the keys. For the other keys, it checks that a value belongs to its key.
 import Base
 import LabKit
 import LoadCore
@@ -21,9 +21,9 @@ struct TraceLedger {
     private(set) var findings: ReadFindings = ReadFindings()
     private let codec: KeyValueCodec
     private let prefix: [UInt8]
-    /// A key has one place, and displaces another key there.
+    /// A hash table without chaining: each key has one slot, and displaces any other key there.
     private var entries: [Entry?] = Array(repeating: nil, count: keysMax)
-    /// Places with a write of unknown outcome, which may be applied after any later one.
+    /// The slots that had a write of unknown outcome. Such a write may be applied after any later one.
     private var doubtful: Set<Int> = []
     private var versions: UInt32 = 0
 
@@ -79,7 +79,7 @@ struct TraceLedger {
     }
 
     /// Call it only if no other write of the key was under way at the same time.
-    /// - Parameter begun: in nanoseconds of the monotonic clock; not after the write was sent.
+    /// - Parameter begun: when the write began, in nanoseconds of the monotonic clock; not later than it was sent.
     mutating func acknowledge(_ operation: TraceOperation, version: UInt32, begun: UInt64) {
         guard !doubtful.contains(Self.place(operation)) else { return }
         let life = UInt64(operation.expirySeconds) * 999_000_000

@@ -1,4 +1,4 @@
-// The lines of a trace's file, one at a time and in bounded memory. A compressed file goes through its own program.
+// Reads a trace's file one line at a time, in bounded memory. A compressed file is piped through its decompressor.
 import Glibc
 import LoadCore
 import UserInput

@@ -1,4 +1,4 @@
-// What the commands of a trace become, whatever its format: reads, writes and deletions of single keys.
+// The operations that a trace's commands become, whatever its format: reads, writes and deletions of single keys.
 import Base
 import UserInput
 
@@ -6,7 +6,7 @@ struct TraceOperation: Hashable, Sendable {
     /// `read`, `update` or `delete`.
     var kind: OperationKind
     let key: [UInt8]
-    /// Of the key with its filling, because that is what the servers tell apart. It is the same in every process.
+    /// The hash of the key with its padding, because the servers see the padded key. It is the same in every process.
     let hash: UInt64
     /// The size of the key before it was anonymized; 0 if it is unknown.
     let keyBytes: Int

@@ -28,9 +28,9 @@ final class TraceReader {
     static let keyBytesMax: Int = 1024
     /// How far a line's time may go back. A trace that goes back further is refused, because it is not sorted by time.
     private static let disorderNanosecondsMax: UInt64 = 10_000_000_000
-    /// So many lines of a title may stand above a header.
+    /// A title of at most this many lines may precede the header.
     private static let titleLinesMax: Int = 10
-    /// Further names are counted as `other`.
+    /// The most command names that are counted separately. Further names are counted as `other`.
     private static let namesMax: Int = 32
 
     private(set) var findings: Findings = Findings()
@@ -43,7 +43,7 @@ final class TraceReader {
     private var times: (first: UInt64, latest: UInt64)?
     private var pending: ArraySlice<TraceOperation> = []
 
-    /// - Parameter limit: the reading ends so many nanoseconds after the first command.
+    /// - Parameter limit: the reading ends this many nanoseconds after the first command.
     init(path: String, limit: UInt64 = .max) throws(LoadGenError) {
         (self.path, self.limit, lines) = (path, limit, try TraceLines(path: path))
     }

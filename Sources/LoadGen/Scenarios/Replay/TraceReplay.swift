@@ -15,12 +15,12 @@ final class TraceReplay {
         var starvedSeconds: Double
     }
 
-    /// The connections open in this time, before the first operation is due.
+    /// The time for opening the connections, before the first operation is due.
     static let leadSeconds: Double = 0.1
-    /// The passes that are not measured send so many operations at a time, and read the file between these batches.
+    /// The passes that are not measured send this many operations at a time, and read the file between these batches.
     private static let batchOperations: Int = 16_384
     private static let batchClients: Int = 64
-    /// The removal remembers so many keys, to delete a popular one only once.
+    /// The removal remembers this many keys, so that it deletes a popular key only once.
     private static let recentKeys: Int = 1 << 18
 
     let plan: ReplayPlan

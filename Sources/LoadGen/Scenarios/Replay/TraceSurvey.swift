@@ -4,7 +4,8 @@ import LabKit
 import LoadCore
 
 struct TraceSurvey: Hashable, Sendable {
-    /// A replay looks so many operations ahead to count those of a second. The survey counts the fuller seconds.
+    /// A replay reads this many operations ahead to count the operations of one second. For seconds with more
+    /// operations, it uses the survey's count.
     static let lookAhead: Int = 4096
     static let second: UInt64 = 1_000_000_000
 
@@ -13,7 +14,7 @@ struct TraceSurvey: Hashable, Sendable {
     private(set) var counts: [UInt64] = OperationKind.allCases.map { _ in 0 }
     /// Keys that are read before they are written.
     private(set) var unwrittenKeys: UInt64 = 0
-    /// The different keys, a few less than there are.
+    /// The number of different keys. It may be slightly too low.
     private(set) var keys: UInt64 = 0
     private(set) var hasExpiry: Bool = false
     /// All times are whole seconds, so a replay spreads each second's operations over it.
@@ -63,16 +64,17 @@ struct TraceSurvey: Hashable, Sendable {
     }
 }
 
-/// Remembers keys in 32 MiB, however many there are: a Bloom filter. So it takes a few new keys for known ones.
+/// A Bloom filter that remembers any number of keys in 32 MiB. It mistakes a few new keys for known ones.
 struct KeyFilter {
-    /// Up to so many keys, it is wrong about less than 2 % of the new ones.
+    /// Up to this many keys, the filter is wrong about less than 2 % of the new ones.
     static let keysUsualMax: UInt64 = 30_000_000
     private static let bits: UInt64 = 1 << 28
     private static let probes: UInt64 = 4
 
     private var words: [UInt64] = Array(repeating: 0, count: Int(bits / 64))
 
-    /// Notes the operation's key, and returns whether it was new. A recorded miss needs no key, so it is no use.
+    /// Notes the operation's key, and returns whether it was new. A recorded miss needs no key, so it does not count as
+    /// a use.
     mutating func isFirstUse(_ operation: TraceOperation) -> Bool {
         guard !operation.wasMiss else { return false }
         var isNew = false

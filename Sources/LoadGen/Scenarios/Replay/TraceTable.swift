@@ -23,7 +23,7 @@ struct TraceTable {
     private static let quote: UInt8 = UInt8(ascii: "\"")
 
     let hasHeader: Bool
-    /// The header's names that mean nothing to a replay.
+    /// The column names in the header that a replay does not use.
     private(set) var ignored: [String] = []
     private let separator: UInt8
     private var places: [Column: Int] = [:]

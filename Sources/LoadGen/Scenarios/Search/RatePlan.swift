@@ -1,4 +1,4 @@
-// What `LoadGen search` and `LoadGen sweep` do, after every option was checked.
+// The plan of `LoadGen search` and `LoadGen sweep`, after every option was checked.
 import ArgumentParser
 import LabKit
 package import LoadCore
@@ -24,10 +24,10 @@ package struct RatePlan: Hashable, Sendable {
 
 /// The options that `search` and `sweep` have beside those of a workload.
 package struct RateOptions: ParsableArguments {
-    @Option(help: "What a rate must keep to count as sustained: any percentile or max < time, errors < percent.")
+    @Option(help: "The objective that a sustained rate must meet: any percentile or max < time, errors < percent.")
     var slo = "p99<10ms,errors<0.1%"
 
-    @Option(help: "The first rate to try, per second (default: --rate; else 1k, of records 10k).")
+    @Option(help: "The first rate to try, per second (default: --rate; else 1k, or 10k for records).")
     var from: String?
 
     package init() {}
@@ -60,8 +60,11 @@ package struct RateOptions: ParsableArguments {
             objective: objective, isSearch: suite.kind == .search, firstRate: suite.workload?.rate ?? usual)
         if let from { plan.firstRate = try Self.rate(from, of: "from") }
         for text in TypedValue.list(rates ?? "") { plan.rates.append(try Self.rate(text, of: "rates")) }
-        guard plan.rates.count <= RatePlan.ratesMax else { throw .usage("--rates takes up to \(RatePlan.ratesMax)") }
-        // By then the rate has failed, and a backlog would delay the next trial.
+        guard plan.rates.count <= RatePlan.ratesMax else {
+            throw .usage("--rates takes up to \(RatePlan.ratesMax) rates")
+        }
+        // Give an operation up after twice the latency limit. By then the rate has failed, and a backlog would delay
+        // the next trial.
         if var load = suite.workload {
             let limits = [objective] + load.thresholds.map(\.objective)
             load.giveUpSeconds = max(1, 2 * (limits.compactMap(\.responseSecondsMax).max() ?? 0))

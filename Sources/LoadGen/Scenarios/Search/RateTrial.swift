@@ -37,9 +37,9 @@ package struct RateTrial: Sendable {
         let planned = offeredPerSecond / Double(weight) * seconds
         if due < Self.achievedShareMin * planned - 4 * planned.squareRoot() || due == 0 {
             point.misses.append(
-                "the generator itself came to only \(NumberText.rate(due * Double(weight) / seconds))/s")
+                "the generator itself reached only \(NumberText.rate(due * Double(weight) / seconds))/s")
         }
-        // Under a changing rate, a queue may come and go. The course judges that.
+        // Under a changing rate, a queue may come and go. `LoadCourse` judges that.
         guard tally.course == nil else { return point }
         if growth > max(Self.growthMin, Self.growthShareMax * due) {
             point.misses.append("the queue grows by \(NumberText.rate(point.backlogPerSecond))/s")

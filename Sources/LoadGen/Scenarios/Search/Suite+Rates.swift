@@ -119,7 +119,7 @@ extension Suite {
         else { return record.addThresholdCheck(misses: ["no rate meets \(rates.objective)"]) }
         rows[0].title += "; \(rates.isSearch ? "highest rate that meets" : "knee, under") \(rates.objective)"
         rows[0].cost = answer.cost
-        // A released search of writes names its operation so.
+        // Released results of a search of writes have the operation `put`.
         if workload.mix == KeyValueMix(update: 100) { rows[0].operation = "put" }
         record.checkThresholds(workload.thresholds, of: rows)
         let failed = report.curve?.points.last { $0.offeredPerSecond == bound }

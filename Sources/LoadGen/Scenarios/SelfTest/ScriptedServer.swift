@@ -67,7 +67,7 @@ package final class ScriptedServer: Sendable {
     package func stop() { isStopping.store(true, ordering: .relaxed) }
 }
 
-/// What the server's thread owns.
+/// The state of the server's thread.
 private struct ScriptedServerLoop: ~Copyable {
     private struct Client {
         var descriptor: Int32 = -1
@@ -122,7 +122,7 @@ private struct ScriptedServerLoop: ~Copyable {
     private mutating func sendDue(_ now: UInt64) {
         let count = answers.firstIndex { $0.due > now } ?? answers.count
         for answer in answers.prefix(count) where clients[answer.slot].number == answer.client {
-            // An answer is small and the client waits for it: the socket has room.
+            // An answer is small and the client waits for it, so it fits into the socket's buffer.
             _ = send(clients[answer.slot].descriptor, answer.bytes, answer.bytes.count, Int32(MSG_NOSIGNAL))
         }
         answers.removeFirst(count)

@@ -24,7 +24,7 @@ struct CostMeter {
         ownSeconds = ServerProcess.processorSeconds(of: getpid())
     }
 
-    /// What an operation of the span has cost this process so far; nil when unknown.
+    /// The processor time of this process per operation in the span so far; nil when unknown.
     var generatorSecondsPerOperation: Double? {
         guard let span, let before = ownSeconds, let now = ServerProcess.processorSeconds(of: getpid()) else {
             return nil

@@ -1,9 +1,10 @@
-// The label of what an acknowledged write survives. The servers promise the most; a load on topics can ask for less.
+// Labels the durability of an acknowledged write. The servers' own label is the strongest; a load on topics can ask for
+// less.
 import LabCluster
 import LoadCore
 import UserInput
 
-/// What a load on topics asks of its writes.
+/// The durability that a load on topics asks for.
 struct AskedDurability: Hashable, Sendable {
     var acks: ProducerAcks = .quorum
     /// The topics' settings.

@@ -1,5 +1,4 @@
-// What another system says about its version and about how safe an acknowledged write is. A comparison is only fair if
-// the reader sees both.
+// The version and the durability that another system reports. A comparison is only fair if the reader sees both.
 import LabCluster
 package import LoadCore
 
@@ -11,7 +10,7 @@ package struct ForeignFacts: Hashable, Sendable {
 
     private static let askSeconds: Double = 1
 
-    /// Asks the first server. What it does not tell stays unknown.
+    /// Asks the first server. Facts that it does not report stay unknown.
     package static func ask(_ system: ForeignSystem, at address: SocketAddress) -> ForeignFacts {
         func answer(_ request: PeerRequest) -> String {
             (try? RepeatedRequest.ask(address, request, seconds: askSeconds) { _ in true }) ?? ""

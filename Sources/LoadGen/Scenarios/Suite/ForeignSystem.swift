@@ -40,7 +40,7 @@ extension KeyValuePlan {
     }
 }
 
-/// What a run has written to another system.
+/// The data that a run has written to another system.
 enum ForeignData {
     /// The run's keys with numbers below this.
     case keys(count: UInt32)

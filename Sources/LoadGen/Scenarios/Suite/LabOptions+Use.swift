@@ -8,7 +8,7 @@ extension LabOptions {
         "password-file", "token-file",
     ]
 
-    /// The names of those that this kind of run has no use for. Workloads have a table of their own.
+    /// The names of the options that this kind of run has no use for. Workloads have a table of their own.
     package func unusedOptions(of kind: SuitePlan.Kind) -> Set<String> {
         let ofSuites: Set<String> = ["trials", "no-failover", "allow-faults", "verbose"]
         let (ofKeys, delays): (Set<String>, Set<String>) = (["clients", "value-size"], ["slow-down", "link-delay"])

@@ -80,14 +80,14 @@ package struct LabOptions: ParsableArguments {
 
     @Option(
         help: """
-            What the servers' disks do wrong, as their own --fault takes it; for failover also what happens to the \
-            leader: kill, pause, partition, partition-in, partition-out, graceful, transfer, disk-stall; or to each \
-            node in turn: rolling-restart.
+            The servers' disk faults, in the words of their own --fault. For failover, also the fault of the leader: \
+            kill, pause, partition, partition-in, partition-out, graceful, transfer, disk-stall; or of each node in \
+            turn: rolling-restart.
             """)
     package var fault: String?
 
     @Option(
-        help: "Between the nodes: loopback, proxy (cuts, delays, breaks) or namespaces (cuts; needs root).",
+        help: "The nodes' network: loopback, proxy (can cut, delay, break links) or namespaces (can cut; needs root).",
         transform: TypedValue.word)
     package var network: String?
 
@@ -100,7 +100,7 @@ package struct LabOptions: ParsableArguments {
     @Option(help: "A word to find the run by.")
     package var name: String?
 
-    @Option(help: "How standard error shows the run under way.")
+    @Option(help: "The style of the progress display on standard error.")
     package var progress = ProgressStyle.auto
 
     @OptionGroup(title: "Live figures") package var live: LiveOptions
@@ -113,10 +113,11 @@ package struct LabOptions: ParsableArguments {
 
     @Flag(
         name: [.customLong("verbose"), .customLong("details")],
-        help: "Print every scenario of a suite below its headline figures, as into a pipe.")
+        help: "Print every scenario of a suite below its headline figures, as when the output is a pipe.")
     package var details: Bool = false
 
-    /// Scripts/run sets the variable, because people read its output also in a log.
+    /// Whether only the headline figures are printed. Scripts/run sets `LOADGEN_BRIEF`, because people read its output
+    /// also in a log.
     package var isBrief: Bool {
         !details && (StandardOutput.isTerminal || ProcessInfo.processInfo.environment["LOADGEN_BRIEF"] == "1")
     }
@@ -124,10 +125,10 @@ package struct LabOptions: ParsableArguments {
     @Flag(help: "Shorter windows: about half a minute.")
     package var quick = false
 
-    @Flag(help: "Kill no leaders under load; the restart of every node before the check stays.")
+    @Flag(help: "Don't kill leaders under load. Every node is still restarted before the data is read back.")
     var noFailover = false
 
-    @Flag(help: "With --endpoints failover may move the leadership of the keys from member to member.")
+    @Flag(help: "With --endpoints: allow failover to move the leadership of the keys from member to member.")
     var allowFaults = false
 
     @Flag(help: "Keep the embedded cluster's data and logs.")
@@ -198,7 +199,7 @@ package struct LabOptions: ParsableArguments {
             throw LoadGenError.usage("'\(network)' is not a --network; use one of \(words)")
         }
         guard !needsPartitions || kind != .loopback else {
-            throw LoadGenError.usage("--network loopback can't be cut, and this needs partitions; leave it out")
+            throw LoadGenError.usage("--network loopback can't be cut, and these faults need cuts; leave it out")
         }
         guard kind == .proxy || servers.linkDelay == nil else { throw .usage("--link-delay needs --network proxy") }
         guard kind != .namespaces || NamespaceNetwork.isPossible else {
@@ -237,7 +238,7 @@ package struct LabOptions: ParsableArguments {
         return plan
     }
 
-    /// Obeys `--quick`. A `--duration` beside it still holds.
+    /// Applies `--quick`. An explicit `--duration` still wins.
     package func shorten(_ plan: inout SuitePlan) {
         guard quick else { return }
         plan.shorten()
@@ -265,7 +266,7 @@ package struct LabOptions: ParsableArguments {
         try OptionValue.check(
             "partitions", plan.partitions, 1...(hasWorkload ? WorkloadPlan.partitionsMax : SuitePlan.partitionsMax))
         if plan.isAboutFaults, noFailover {
-            throw LoadGenError.usage("\(plan.kind.rawValue) is what --no-failover leaves out: give one of them")
+            throw LoadGenError.usage("\(plan.kind.rawValue) injects faults, so leave --no-failover out")
         }
         guard plan.writeSeconds >= 0.1, plan.writeSeconds <= Double(WorkloadPlan.windowSecondsMax) else {
             throw LoadGenError.usage("--duration must be between 0.1 and \(WorkloadPlan.windowSecondsMax) seconds")
@@ -286,7 +287,7 @@ package struct LabOptions: ParsableArguments {
         }
         if allowFaults, endpoints == nil || plan.kind != .failover {
             throw LoadGenError.usage(
-                "--allow-faults is for failover with --endpoints; clusters of LoadGen's own need none")
+                "--allow-faults is for failover with --endpoints; a cluster that LoadGen starts does not need it")
         }
         if endpoints != nil, plan.kind == .failover {
             guard allowFaults else {
@@ -313,9 +314,9 @@ package struct LabOptions: ParsableArguments {
         if let wait, endpoints == nil || !(0...3600).contains(wait) {
             throw .usage("--wait needs --endpoints, and a time of at most an hour")
         }
-        // It would continue a node that a fault has paused.
+        // The slow-down's SIGCONT would resume a node that a fault has paused.
         if servers.stoppedShare > 0, plan.isAboutFaults { throw .usage("--slow-down can't be combined with faults") }
-        // The end of a fault takes every rule of the links back.
+        // The end of a fault resets all rules of the links, including the delay.
         if servers.linkDelay != nil, plan.isAboutFaults { throw .usage("--link-delay can't be combined with faults") }
     }
 

@@ -49,7 +49,8 @@ struct NodeLoad {
         }
     }
 
-    /// Returns the busiest of each resource in a cluster, and the time of a write of the log that goes with its disk.
+    /// Returns the highest use of each resource in a cluster, and the mean time of a log write on the node whose disk
+    /// counts.
     static func cluster(_ nodes: [NodeLoad]) -> (uses: [Bottleneck.Use], logWriteSeconds: Double?) {
         guard !nodes.isEmpty else { return ([], nil) }
         // A write waits for the disk of its leader and for those of a majority, so one slow follower limits nothing.

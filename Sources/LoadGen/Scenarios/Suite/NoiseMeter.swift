@@ -3,7 +3,7 @@ import Glibc
 import LabKit
 import LoadCore
 
-/// Tests replace the machine.
+/// Measures the machine's noise. Tests replace it with a simulated machine.
 protocol NoiseMeter: AnyObject {
     func beginWindow()
     /// The noise since the window began; nil if that is too short to tell.
@@ -16,13 +16,13 @@ protocol NoiseMeter: AnyObject {
 final class LocalNoiseMeter: NoiseMeter {
     private let servers: () -> [Int32]
     private let knowsServers: Bool
-    /// That of the servers' data; nil if they run elsewhere.
+    /// The folder of the servers' data; nil if the servers run elsewhere.
     private let folder: String?
     private let disk: DiskWatch?
     private var log: NoiseLog
     private var bytesBefore: Double = 0
 
-    /// What the run has written to the disk in the last window.
+    /// The bytes that the run wrote to the disk in the last window.
     private(set) var windowBytes: Double = 0
 
     init(folder: String?, knowsServers: Bool, servers: @escaping () -> [Int32]) {
@@ -31,7 +31,7 @@ final class LocalNoiseMeter: NoiseMeter {
         log = NoiseLog(processes: servers())
     }
 
-    /// The count of a server that has ended moves to this process.
+    /// The bytes that the servers and LoadGen have written. Once a server has ended, its bytes count for this process.
     private var writtenBytes: Double {
         (servers() + [getpid()]).reduce(0) { $0 + Double(ProcessFacts.deviceBytes(of: $1) ?? 0) }
     }

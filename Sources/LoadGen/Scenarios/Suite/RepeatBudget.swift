@@ -3,9 +3,10 @@
 struct RepeatBudget: Hashable, Sendable {
     /// The most further windows for one figure. A figure that is still disturbed after them is marked.
     static let repeatsMax: Int = 2
-    /// The time for all further windows of a run, and the waits before them. Rows that don't lead may use a third.
+    /// The time for all further windows of a run, and the waits before them. Rows that are not headline rows may use a
+    /// third of it.
     static let secondsMax: Double = 60
-    /// A shorter window is a smoke test.
+    /// A shorter window is a smoke test, and is never measured again.
     static let windowSecondsMin: Double = 2
     /// How long a run waits for the machine to become quiet. After one wait in vain, it only checks and does not wait.
     static let waitSecondsMax: Double = 4

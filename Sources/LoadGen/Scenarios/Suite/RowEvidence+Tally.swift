@@ -1,4 +1,4 @@
-// What the tally of a loop tells the checks about its row.
+// Derives the evidence for a row's checks from the tally of its loop.
 import LabKit
 import LoadCore
 

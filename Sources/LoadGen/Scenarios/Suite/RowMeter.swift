@@ -49,7 +49,7 @@ final class RowMeter {
 
     /// Adds a finished row with its cost.
     /// - Parameters:
-    ///   - tally: of the row's operations, if a loop ran them.
+    ///   - tally: the tally of the row's operations, if a loop ran them.
     ///   - writeSeconds: the mean time of one write for its client, if that is known.
     func add(_ result: ScenarioResult, tally: LoopTally? = nil, firstError: String? = nil, writeSeconds: Double? = nil)
     {

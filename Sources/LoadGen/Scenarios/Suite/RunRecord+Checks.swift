@@ -60,7 +60,7 @@ extension RunRecord {
     }
 
     /// Adds a check that the rows of a workload meet the user's thresholds, if there are any.
-    /// - Parameter rows: first that of all operations.
+    /// - Parameter rows: the workload's rows; the first is the row of all operations.
     func checkThresholds(_ thresholds: [WorkloadPlan.Threshold], of rows: [ScenarioResult]) {
         guard !thresholds.isEmpty else { return }
         addThresholdCheck(
@@ -76,15 +76,15 @@ extension RunRecord {
             })
     }
 
-    /// No threshold is kept on data that is not what the workload describes.
+    /// Adds the check of the thresholds. It also fails if the data was not prepared as the workload describes.
     func addThresholdCheck(misses: [String]) {
         let misses = misses + report.checks.filter { $0.check == Self.preparedCheck && !$0.passed }.map(\.detail)
         warn(
             Check.threshold, unless: misses.isEmpty,
-            detail: misses.isEmpty ? "all thresholds are kept" : misses.joined(separator: "; "))
+            detail: misses.isEmpty ? "all thresholds are met" : misses.joined(separator: "; "))
     }
 
-    /// Voids the run if not all was written that the workload goes on to read.
+    /// Voids the run if some of the data that the workload reads was not written.
     func checkPreparation(_ result: LoopResult, of things: String) {
         let failed = result.all.counts.error + result.all.counts.unknown
         guard failed > 0 else { return }
@@ -96,7 +96,7 @@ extension RunRecord {
     /// - Parameter note: names what was not read back.
     func add(_ result: VerificationResult, note: String? = nil) {
         attach(result, as: \.verification)
-        // Nothing of nothing is lost, which is no pass. The table says that nothing was read back.
+        // If nothing was read back, the check must not pass. The table says that nothing was read back.
         guard result.keysChecked + result.recordsChecked + result.lost + result.corrupt > 0 else { return }
         check(
             "acknowledged_writes_present", passed: result.lost == 0 && result.corrupt == 0,

@@ -1,5 +1,5 @@
-// The report of a run while it grows. Every row enters here, gets the noise of its window and the checks of the table,
-// and is saved at once, so that a killed run leaves what it had measured.
+// The report of a run in progress. Every row is added here, gets the noise of its window and the checks of
+// `CheckTable`, and is saved at once. A killed run therefore leaves its results so far.
 import Base
 import LabCluster
 import LabKit
@@ -49,7 +49,7 @@ final class RunRecord {
 
     private var seconds: Double { MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now()) }
 
-    /// Call it just before a load. What came before does not count as its noise.
+    /// Call it just before a load. Earlier noise does not count for that load.
     /// - Parameter warmupSeconds: nil for a load whose rate is not meant to be steady.
     func beginWindow(warmupSeconds: Double? = nil) {
         window = Window(warmupSeconds: warmupSeconds)
@@ -89,7 +89,7 @@ final class RunRecord {
         report.scenarios.append(evidence.row)
     }
 
-    /// Adds what only the run knows about a row: its noise, its durability and the disk.
+    /// Adds the facts about a row that only the run knows: its noise, its durability and the disk.
     private func completed(_ given: RowEvidence) -> RowEvidence {
         var evidence = given
         let (row, workload) = (given.row, plan.workload)
@@ -107,7 +107,7 @@ final class RunRecord {
         if !evidence.isUnknownCommand { hasWrites = true }
         evidence.durability = row.durability ?? report.identity.durability
         guard evidence.isDurable, !evidence.isUnknownCommand else { return evidence }
-        // The disk may have been slow while it was probed, so a suspicion gets another probe.
+        // The disk may have been slow while it was probed. If a write seems faster than a sync, probe the disk again.
         let fastest = (row.response ?? row.service)?.minimum ?? .infinity
         if fastestSyncSeconds.map({ fastest < $0 }) ?? true {
             let known = [fastestSyncSeconds, report.floor?.minimumSeconds, machine.probeSync()]
@@ -121,8 +121,8 @@ final class RunRecord {
     func add(checks: [Check]) { report.add(checks.map(CheckFinding.judged)) }
     func add(_ check: Check?) { if let check { add(checks: [check]) } }
 
-    /// What disturbed the figures that were added since `earlier`, if measuring them again is the remedy. It is not
-    /// for a window in which something else went wrong: that must stay in the report.
+    /// Describes the noise that disturbed the figures added since `earlier`, if measuring them again would help.
+    /// Returns nil for a window in which something else went wrong, because that must stay in the report.
     func disturbance(since earlier: RunReport) -> (text: String, leads: Bool)? {
         let news = report.checks.filter { !$0.passed && $0.check != Check.threshold && !earlier.checks.contains($0) }
         guard !news.contains(where: { $0.isFailure || $0.check == Self.judgedCheck }) else { return nil }
@@ -142,10 +142,11 @@ final class RunRecord {
             return ("\(row.scenario) gave \(value) while \(noise.text)", report.leads(row.scenario))
         }
         guard let point = points.first, let noise = MeasuredFigure(point).severest else { return nil }
-        return ("\(point.name) was \(point.isSustained ? "kept" : "missed") while \(noise.text)", true)
+        return ("\(point.name) was \(point.isSustained ? "sustained" : "not sustained") while \(noise.text)", true)
     }
 
-    /// Takes back what was added since `earlier`, and measures it again. If that fails, the first result stays.
+    /// Removes the results that were added since `earlier`, and measures them again. If that fails, the first result
+    /// stays.
     func measureAgain(
         since earlier: RunReport, because reason: String, _ measure: () throws(LoadGenError) -> Void
     ) throws(LoadGenError) {
@@ -187,7 +188,7 @@ final class RunRecord {
         report.scenarios[row].cost?.kernel?.systemCalls = systemCalls / Double(done)
     }
 
-    /// Changes what the run says of its servers, and the run's name with it.
+    /// Changes the run's description of its servers, and the run's name with it.
     func identify(started: WallTime, _ change: (inout RunIdentity) -> Void) {
         change(&report.identity)
         report.nameRun(started: started)

@@ -1,4 +1,4 @@
-// A run is a list of scenarios. This file says which, and what each one calls.
+// A run is a list of scenarios. This file chooses the list, and maps each scenario to the method that runs it.
 import LabCluster
 import LoadCore
 

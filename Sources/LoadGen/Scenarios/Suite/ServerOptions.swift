@@ -14,7 +14,7 @@ package struct ServerOptions: ParsableArguments {
     @Option(help: "Another build of the server (default: the one beside this program).", transform: TypedOption.path)
     var server: String?
 
-    @Option(help: "To check the lab: percent of the time in which the servers are stopped, 1 to 80.")
+    @Option(help: "To test a comparison: pause the servers for this percentage of the time, 1 to 80.")
     var slowDown: Int?
 
     @Option(

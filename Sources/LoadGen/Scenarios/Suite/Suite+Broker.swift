@@ -10,7 +10,7 @@ extension Suite {
     /// The partition limit for the topics created after ingest. Ingest's topic, which two rows read, may have more.
     private static let partitionsMax = 6
 
-    /// The rate of the target for ingest, at which its latency is measured, in records per second.
+    /// The target rate of ingest, in records per second. Ingest's latency is measured at this rate.
     private static let pacedRate: Double = 100_000
     /// Enough batches for a 99th percentile.
     private static let pacedSecondsMin: Double = 1.3
@@ -59,7 +59,7 @@ extension Suite {
 
     private func ingestAtTargetRate(capacity: Double) throws(LoadGenError) {
         guard capacity >= 2 * Self.pacedRate else {
-            return progress.say("ingest_100k is left out: it would take more than half of what ingest did")
+            return progress.say("ingest_100k is left out: its rate is more than half of what ingest reached")
         }
         var plan = rowPlan("ingest_100k")
         plan.windowSeconds = max(plan.windowSeconds, Self.pacedSecondsMin)

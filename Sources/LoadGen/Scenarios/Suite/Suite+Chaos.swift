@@ -17,7 +17,7 @@ extension Suite {
     /// Extra time for the replicas of a compacted topic to finish its last round of cleaning.
     private static let chaosCleaningSeconds: Double = 30
 
-    /// Disturbs a running cluster under load. What was recorded is judged even when the cluster did not come back.
+    /// Disturbs a running cluster under load. The recorded histories are judged even when the cluster did not recover.
     func chaos(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         let live = begin("chaos", "faults of seed \(plan.seed) under load", seconds: plan.chaosSeconds, loop: .open)
         record.beginWindow()
@@ -72,7 +72,7 @@ extension Suite {
     /// Reports the unsupported faults and the reason. Throws if no fault remains.
     private func explain(_ impossible: Set<ChaosFault>, remaining: Set<ChaosFault>) throws(LoadGenError) {
         let words = impossible.map(\.rawValue).sorted().joined(separator: ", ")
-        let why = "false clocks need a C compiler (cc), late and breaking links need --network proxy"
+        let why = "clock faults need a C compiler (cc); delayed and broken links need --network proxy"
         guard !remaining.isEmpty else { throw LoadGenError.usage("\(words) can't be done here: \(why)") }
         if !impossible.isEmpty { progress.say("chaos without \(words): \(why)") }
     }

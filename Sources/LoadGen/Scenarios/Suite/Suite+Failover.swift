@@ -6,7 +6,8 @@ import LoadCore
 extension Suite {
     private static let latenessSecondsMax: Double = 0.005
 
-    /// Restarting nodes always delay the generator. That is part of the scatter, unless it is much of the longest gap.
+    /// Restarting nodes always delay the generator. That delay counts as scatter, unless it is a large part of the
+    /// longest gap.
     static func isOnTime(latenessSeconds: Double, gapSeconds: Double) -> Bool {
         latenessSeconds <= max(latenessSecondsMax, gapSeconds / 4)
     }
@@ -65,7 +66,7 @@ extension Suite {
         let leader = members.leader()?.index
         defer {
             if let leader, let problem = members.handBack(to: leader) {
-                progress.say("\(members.names[leader]) does not lead the keys again: \(problem)")
+                progress.say("\(members.names[leader]) did not get the leadership of the keys back: \(problem)")
             }
         }
         var scenario = failoverScenario(members)
@@ -78,7 +79,7 @@ extension Suite {
         var failover = FailoverPlan(
             fault: plan.fault, trials: plan.trials, settleSeconds: plan.settleSeconds, seed: plan.seed,
             connectionsPerEndpoint: plan.failoverConnections)
-        // On a slow machine, a third of what the run's writes reached leaves time for the checkers.
+        // On a slow machine, offer only a third of the rate that kv_write reached. That leaves time for the checkers.
         if let reached = report.scenarios.first(where: { $0.scenario == "kv_write" })?.operationsPerSecond {
             failover.writesPerSecond = min(failover.writesPerSecond, max(50, (reached / 3).rounded()))
         }
@@ -113,7 +114,8 @@ extension Suite {
         record.add(rows: [row])
         record.attach(outcome.failover, as: \.failover)
         if let rate = outcome.result.offeredPerSecond, rate < FailoverPlan.writesPerSecondUsual {
-            let detail = "the machine is too busy or too slow for 1 000 writes/s, so it got \(NumberText.rate(rate))"
+            let detail =
+                "the machine is too busy or too slow for 1 000 writes/s, so the rate was \(NumberText.rate(rate))"
             record.add(Check("failover_rate", passed: false, detail: detail, voidsRun: false).concerning(["failover"]))
         }
         let bound = "a gap that outlasts its trial is only a lower bound"
@@ -125,11 +127,11 @@ extension Suite {
             let unmoved = trials.count { $0.replacedSeconds == nil }
             record.warn(
                 "leader_replaced", unless: unmoved == 0,
-                detail: "\(unmoved) of \(trials.count) disturbed leaders stayed in office")
+                detail: "\(unmoved) of \(trials.count) disturbed leaders were not replaced")
         }
         record.warn(
             "failover_errors", unless: outcome.result.counts.error == 0,
-            detail: outcome.firstError ?? "no write was refused for good")
+            detail: outcome.firstError ?? "no write failed after its retries")
         let isOnTime = Suite.isOnTime(latenessSeconds: lateness, gapSeconds: gaps.maximum ?? 0)
         let detail = "open-loop writes began p99 \(NumberText.milliseconds(lateness)) ms late"
         record.add(

@@ -26,7 +26,7 @@ extension Suite {
         }
         aim(
             "partitions_start", found.startSeconds, Self.startSecondsMax,
-            "\(count) partitions took a record each \(NumberText.fixed(found.startSeconds, 2)) s after the start")
+            "\(count) partitions each had a record \(NumberText.fixed(found.startSeconds, 2)) s after the start")
         aim(
             "partitions_idle", found.idleShare, Self.idleShareMax,
             "a quiet node uses \(NumberText.fixed(found.idleShare * 100, 2)) % of a core")

@@ -6,11 +6,11 @@ import LabKit
 import LoadCore
 
 extension Suite {
-    /// The time for which the idle machine is watched at once.
+    /// The length of one noise check of the idle machine.
     private static let lookSeconds: Double = 0.6
 
-    /// Calls `measure`, which adds the rows of one window or a point. While they are disturbed and the budget lasts, it
-    /// takes them back and calls it again.
+    /// Calls `measure`, which adds the rows of one window or a point. While those results are disturbed and the budget
+    /// lasts, this removes them and calls `measure` again.
     func measureUndisturbed(_ measure: () throws(LoadGenError) -> Void) throws(LoadGenError) {
         let (earlier, began) = (report, MonotonicClock.now())
         try measure()
@@ -27,7 +27,7 @@ extension Suite {
             defer { repeatBudget.spend(seconds: Self.seconds(since: waitBegan), wasQuiet: isQuiet) }
             guard !Interruption.isRequested else { return }
             progress.say(
-                reason + (isQuiet ? "; measuring it again" : "; the machine is still busy, so it stays marked"))
+                reason + (isQuiet ? "; measuring it again" : "; the machine is still busy, so the figure stays marked"))
             guard isQuiet else { return }
             try record.measureAgain(since: earlier, because: reason, measure)
             repeats += 1

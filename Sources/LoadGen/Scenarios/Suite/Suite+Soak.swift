@@ -1,4 +1,4 @@
-// The verdict on a long steady load: after the warm-up nothing that a node holds may keep growing.
+// The verdict on a long steady load: after the warm-up, a node's memory, open files and disk use must not keep growing.
 import LabCluster
 import LabKit
 import LoadCore
@@ -14,7 +14,7 @@ extension Suite {
         let soak = SoakPlan(
             endpoints: target.grpcEndpoints, topic: "soak-\(codec.tagText)", seconds: plan.chaosSeconds)
         progress.begin(
-            "soak", "\(NumberText.rate(Double(soak.bytesPerSecond))) B/s in, little kept", seconds: soak.seconds,
+            "soak", "\(NumberText.rate(Double(soak.bytesPerSecond))) B/s, short retention", seconds: soak.seconds,
             live: nil)
         let outcome = try SoakScenario.run(soak, on: cluster, progress: progress)
         let expected = Double(soak.bytesPerSecond / soak.recordBytes) * soak.seconds
@@ -42,7 +42,7 @@ extension Suite {
         }
         let words = drifts.map { drift in
             drift.map {
-                "\(NumberText.fixed($0.level / size, 1)) \(unit), \(NumberText.fixed($0.growth / size, 1)) more"
+                "\(NumberText.fixed($0.level / size, 1)) \(unit), growth \(NumberText.fixed($0.growth / size, 1))"
             }
                 ?? "too few samples"
         }

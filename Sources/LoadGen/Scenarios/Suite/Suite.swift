@@ -105,7 +105,7 @@ package final class Suite {
                     + "topics that end with -\(codec.tagText) and keys that begin with \(codec.tagText), as fast as "
                     + "the cluster takes them, and removes them at its end")
             if cluster.respEndpoints.isEmpty {
-                progress.say("no member tells a RESP address, so keys go over gRPC, which is slower")
+                progress.say("no member advertises a RESP address, so keys go over gRPC, which is slower")
             }
             try written.register(in: cluster)
         }
@@ -116,7 +116,8 @@ package final class Suite {
         for scenario in scenarios {
             // Load alone must cause no election; faults and restarts do.
             if [.failover, .verify].contains(scenario) { closeWatch() }
-            // The last of the broker's rows leaves its records to the kernel, which would write them during these.
+            // The broker's last row leaves unsynced records in the page cache. The kernel would otherwise write them
+            // during the rows of keys.
             if scenario == .keyWrites, target.cluster != nil {
                 progress.recorder.begin("", nil)
                 finishWriteback(seconds: plan.patienceSeconds)
@@ -204,7 +205,7 @@ package final class Suite {
             windowSeconds: seconds, seed: codec.seed)
     }
 
-    /// The leader of the key-value group, or every endpoint when nobody can tell.
+    /// Plans a load on the leader of the key-value group, or on every endpoint if the leader is unknown.
     func leaderPlan(_ seconds: Double, by wire: WireProtocol? = nil) throws(LoadGenError) -> KeyValuePlan {
         guard let leader = try target.leaderRoute(wire) else {
             return keyValuePlan(try target.keyRoute(wire), "all nodes", seconds)

@@ -60,7 +60,8 @@ package struct SuitePlan: Hashable, Sendable {
     package var serverArguments: [String] = []
     /// The processes behind `--endpoints`; empty if they are unknown.
     package var serverProcesses: [Int32] = []
-    /// One measurement of a comparison, which spends no time on what the comparison does not use.
+    /// Whether the run is one sample of a comparison. A sample skips the work whose results the comparison does not
+    /// use.
     package var isSample: Bool = false
     /// Whether a sample reads back what it wrote to the embedded cluster.
     var isReadBack: Bool = false
@@ -103,8 +104,8 @@ package struct SuitePlan: Hashable, Sendable {
         failoverConnections = 128
     }
 
-    /// About how long the run takes: its windows, and what starting, preloading and reading back usually add. Nil
-    /// where that depends on the cluster alone.
+    /// Estimates how long the run takes: its windows, plus the usual time for starting, preloading and reading back.
+    /// Nil if the time depends on the cluster alone.
     /// - Parameter isEmbedded: whether LoadGen starts the cluster.
     package func expectedSeconds(isEmbedded: Bool) -> Double? {
         let frame: Double = isEmbedded ? 5 : 2
@@ -156,7 +157,8 @@ package struct SuitePlan: Hashable, Sendable {
         let keepsKeys = workload.mix.insert == 0 && workload.mix.delete == 0 && workload.expirySeconds == 0
         return keepsKeys && workload.meeting == nil && !workload.isProfiled
     }
-    /// The length in proportion to which the run may wait for the machine and repeat windows. A smoke test has none.
+    /// The basis of the run's time limits for waiting for a quiet machine and for repeating windows. It is 0 for a
+    /// smoke test.
     package var patienceSeconds: Double {
         guard writeSeconds > RepeatBudget.windowSecondsMin else { return 0 }
         return min(expectedSeconds(isEmbedded: false) ?? .infinity, 3 * writeSeconds)

@@ -9,7 +9,7 @@ package enum Target {
     case running(RunningCluster)
     /// The self-test's server, which supports only SET and GET.
     case scripted(SocketAddress)
-    /// Servers of which only one protocol is known.
+    /// Servers of another system, which LoadGen reaches through one protocol only.
     case foreign(ForeignSystem, [SocketAddress])
 
     /// The embedded cluster, whose nodes LoadGen starts and stops; nil for other targets.
@@ -61,7 +61,7 @@ package enum Target {
         guard let foreign, plan.kubernetes == nil else { return }
         guard foreign != .nats else { throw .usage("nats:// takes only the workload append") }
         guard let workload = plan.workload, workload.generators == 1, workload.meeting == nil else {
-            throw .usage("another system takes only run, search and sweep, from one generator")
+            throw .usage("a system other than Strata takes only run, search and sweep, from one generator")
         }
         let protocols: [WireProtocol] = foreign == .redis ? [.resp] : foreign == .etcd ? [.etcd, .http] : [.kafka]
         guard workload.workload.isAboutTopics == (foreign == .kafka) else {
@@ -75,8 +75,9 @@ package enum Target {
         }
     }
 
-    /// Where keys go, to all nodes.
-    /// - Parameter wire: nil for RESP; for the Swift client in a cluster without it; for another system's own.
+    /// Returns the route for key requests to all nodes.
+    /// - Parameter wire: nil for the default: RESP, the Swift client in a cluster without RESP, or another system's own
+    ///   protocol.
     func keyRoute(_ wire: WireProtocol? = nil) throws(LoadGenError) -> Route {
         switch self {
         case .embedded(let cluster): return Self.route(wire, cluster.nodes.map { ($0.resp, $0.http, $0.grpc) })
@@ -86,7 +87,7 @@ package enum Target {
             let route = Self.route(wire, cluster.members.map(Self.addresses))
             guard !route.endpoints.isEmpty else {
                 throw .cluster(
-                    "no member tells an address for --protocol \(wire.rawValue); start them with --\(wire.rawValue)")
+                    "no member has an address for --protocol \(wire.rawValue); start them with --\(wire.rawValue)")
             }
             return route
         case .foreign(.etcd, let endpoints): return Route(wire == .http ? .etcdHTTP : .etcd, endpoints)
@@ -94,7 +95,7 @@ package enum Target {
         }
     }
 
-    /// The same to the node that leads the keys, which the others forward to; nil when nobody can tell.
+    /// Returns the route to the leader of the keys, to which the other nodes forward; nil if the leader is unknown.
     func leaderRoute(_ wire: WireProtocol?) throws(LoadGenError) -> Route? {
         switch self {
         case .embedded(let cluster):

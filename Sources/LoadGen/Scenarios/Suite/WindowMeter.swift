@@ -1,5 +1,5 @@
-// Reads the servers' metrics at both ends of a window, and watches LoadGen's own threads in between. The load has the
-// main thread, so a thread of its own does that.
+// Reads the servers' metrics at both ends of a window, and watches LoadGen's own threads in between. This runs on a
+// separate thread, because the load uses the main thread.
 import Base
 import LabCluster
 import LabKit

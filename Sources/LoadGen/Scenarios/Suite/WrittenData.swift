@@ -1,4 +1,5 @@
-// What a run has written. At its end the run reads that back, and removes it from servers that outlive the run.
+// Tracks the data that a run has written. At its end the run reads that data back, and removes it from servers that
+// outlive the run.
 import Base
 import LabCluster
 import LabKit
@@ -108,7 +109,7 @@ final class WrittenData {
             // Only a run that reached its end knows every key that it wrote.
             try footprint.remove(only: record.report.verification == nil ? nil : keys.flatMap(\.touched))
         } catch {
-            progress.say("they are not all gone, the next run goes on with that: \(error)")
+            progress.say("some topics or keys are left, and the next run removes them: \(error)")
         }
     }
 }

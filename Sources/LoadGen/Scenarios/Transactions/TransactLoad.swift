@@ -14,7 +14,8 @@ struct TransactPlan: Hashable, Sendable {
     /// The records of each transaction.
     var records: Int?
     var abortPercent: Int = 5
-    /// False for the baseline. With `records` it still waits for each so many records; it ignores the interval.
+    /// False for the baseline. With `records`, the baseline still waits after that many records; it ignores the
+    /// interval.
     var isTransactional: Bool = true
 
     /// The longest `--commit-interval`. An option beyond this bound, or beyond the next two, is refused.
@@ -23,7 +24,7 @@ struct TransactPlan: Hashable, Sendable {
     static let recordsMax: Int = 1_000_000
     /// The most `--clients`; each is a producer.
     static let producersMax: Int = 256
-    /// For each partition; the most that Kafka allows an idempotent producer.
+    /// The batches in flight to each partition: the most that Kafka allows an idempotent producer.
     static let batchesInFlight: Int = 5
 
     /// The timeout of a transaction.
@@ -33,10 +34,11 @@ struct TransactPlan: Hashable, Sendable {
     var text: String {
         let size = records.map { NumberText.counted($0, "record") }
         guard isTransactional else {
-            return "no transactions" + (size.map { ", \($0) at a time; latency is theirs" } ?? "; latency is a batch's")
+            return "no transactions"
+                + (size.map { ", \($0) at a time; latency is per group of records" } ?? "; latency is per batch")
         }
         return (size.map { "transactions of \($0)" } ?? "a commit every \(commitMilliseconds) ms")
-            + ", \(abortPercent) % aborted; latency is a transaction's"
+            + ", \(abortPercent) % aborted; latency is per transaction"
     }
 }
 
@@ -56,13 +58,14 @@ final class TransactLoad: TransactionalWorkload {
         ledger = TransactionLedger(topics: [ingest.topic], partitions: ingest.partitions)
     }
 
-    /// The operations that one producer has in flight: batches if it never waits, else one transaction or its like.
+    /// The operations that one producer has in flight. If it never waits, they are its batches. Otherwise it has one
+    /// transaction, or one group of `records` in the baseline.
     var operationsInFlight: Int {
         plan.isTransactional || plan.records != nil ? 1 : TransactPlan.batchesInFlight * Int(ingest.partitions)
     }
 
     /// Ends at the first failure, which the result names.
-    /// - Returns: the result, and the row of the records; with transactions then that of the commits.
+    /// - Returns: the result and the rows: first that of the records, then, with transactions, that of the commits.
     func run(live: LiveCounters) throws(LoadGenError) -> (result: LoopResult, rows: [ScenarioResult]) {
         var loop = LoopPlan(
             clients: producers * operationsInFlight, warmupSeconds: ingest.warmupSeconds,
@@ -126,7 +129,7 @@ private final class TransactProducer {
     private let plan: TransactPlan
     private let id: String
     private let turns: TaskWire.Turns
-    /// The first of its clients in the loop.
+    /// The number of the producer's first client in the loop.
     private let client: Int
     private var random: SeededRandom
     private var nextPartition: UInt32
@@ -236,8 +239,8 @@ private final class TransactProducer {
         }
     }
 
-    /// The checker takes each batch for a transaction, which its acknowledgement commits. The producer's clients take
-    /// turns, and the oldest acknowledgement frees the next of them.
+    /// Writes without transactions. The checker treats each batch as a transaction that its acknowledgement commits.
+    /// The producer's clients take turns, and the oldest acknowledgement frees the next client.
     private func writePlainly(_ send: Send) async throws {
         let (records, clients) = (plan.records ?? load.ingest.shape.records, load.operationsInFlight)
         var turn = 0

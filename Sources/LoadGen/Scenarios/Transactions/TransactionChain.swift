@@ -216,7 +216,7 @@ final class TransactionChain: TransactionalWorkload {
             ledger.checker.withLock { $0.finish(reader.rawValue, isChainDrained: backlog == 0) }
         }
         guard backlog > 0 else { return nil }
-        return "the chain stands still, \(backlog) offsets before the end of its input"
+        return "the copying between topics is stuck, \(backlog) offsets before the end of its input"
             + (lastFailure.withLock { $0 }.map { "; the last error: \($0)" } ?? "")
     }
 

@@ -42,7 +42,7 @@ enum TransactionValue {
     }
 }
 
-/// What the tasks of a transactional workload share.
+/// The state that the tasks of a transactional workload share.
 final class TransactionLedger: Sendable {
     private struct Place: Hashable {
         var reader: Int
@@ -52,7 +52,7 @@ final class TransactionLedger: Sendable {
 
     let checker: Mutex<TransactionChecker> = Mutex(TransactionChecker())
     let topics: [String]
-    /// Each topic has this many.
+    /// The partitions of each topic.
     let partitions: UInt32
     /// The offset after the last record that a reader got.
     private let positions: Mutex<[Place: UInt64]> = Mutex([:])

@@ -1,6 +1,6 @@
 // Clients that read, scan, overwrite, add and delete keys in given shares, as the core workloads of YCSB do (Cooper et
-// al., SoCC 2010). Several clients may write one key at once. Every value that is read is checked, also against what
-// had been acknowledged when the read began.
+// al., SoCC 2010). Several clients may write one key at once. Every value that is read is checked, also against the
+// version that was acknowledged when the read began.
 import Base
 import LabKit
 import LoadCore
@@ -28,7 +28,7 @@ package struct KeyValueMix: Hashable, Sendable {
     /// Deletes a key, which a later update writes again.
     var delete: Double = 0
 
-    /// As the rows of a mix name their operations.
+    /// The names of the operations in the rows of a mix.
     package static let kindNames: [String] = OperationKind.allCases.map { "\($0)" }
     /// The syntax of `--mix`.
     static let form = "read=80,update=10,insert=5,modify=5,scan=0,delete=0, which make 100"
@@ -106,7 +106,7 @@ struct MixedClients: LoopWorkload, Sendable {
         var limit: Int32 = 0
         /// A write follows the read.
         var modifies: Bool = false
-        /// The version being written is the key's absence.
+        /// The version being written is a deletion.
         var deletes: Bool = false
         var due: UInt64 = 0
         /// A read keeps the expiry that the key had when it began. A write keeps its own, or the earliest of a
@@ -114,18 +114,18 @@ struct MixedClients: LoopWorkload, Sendable {
         var expiry: UInt64 = .max
     }
 
-    /// Servers round deadlines to milliseconds, and their wall clock is not LoadGen's monotonic one. So a key may go
-    /// this much early, and a thousandth of its life.
+    /// Servers round deadlines to milliseconds, and their wall clock is not LoadGen's monotonic one. So a key may
+    /// expire early by this much, plus a thousandth of its time to live.
     private static let expirySlackNanoseconds: UInt64 = 20_000_000
 
     let codec: KeyValueCodec
-    /// Each write lets its key expire after so many seconds; 0 for never.
+    /// Each write lets its key expire after this many seconds; 0 for never.
     var expirySeconds: Int = 0
     /// A scan asks for 1 to this many keys.
     var scanLength: Int = 1
     private(set) var ledger: KeyValueLedger
     private(set) var findings = ReadFindings()
-    /// New keys were wanted and there were none left.
+    /// Whether an insert found no unused key left.
     private(set) var ranOut = false
     private(set) var kinds: Int = 0
     private var random: SeededRandom
@@ -149,7 +149,7 @@ struct MixedClients: LoopWorkload, Sendable {
         operations = Array(repeating: Operation(), count: clients.count)
     }
 
-    /// Takes the initial keys as acknowledged, because an earlier run has written them.
+    /// Marks the initial keys as acknowledged, because an earlier run has written them.
     mutating func adoptInitialKeys() {
         for key in ledger.keys.lowerBound..<loadedEnd { ledger.acknowledge(key, version: ledger.issue(key)) }
     }
@@ -160,7 +160,7 @@ struct MixedClients: LoopWorkload, Sendable {
     /// Starts the mix. If it reads, call this after the initial keys are written.
     mutating func start(_ mix: KeyValueMix, _ distribution: KeyDistribution) throws(LoadGenError) {
         (self.mix, nextKey) = (mix, loadedEnd)
-        guard present > 0 else { throw .cluster("no write was acknowledged, so there is nothing to load") }
+        guard present > 0 else { throw .cluster("no write was acknowledged, so the workload has no keys") }
         chooser = KeyChooser(distribution, count: present)
         kinds = mix.separateKinds.isEmpty ? 0 : OperationKind.allCases.count
     }

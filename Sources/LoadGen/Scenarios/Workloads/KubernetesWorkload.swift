@@ -48,13 +48,14 @@ package struct KubernetesOptions: ParsableArguments {
     @Option(help: "Watchers, each of one kind (default: 100).", transform: TypedOption.count)
     var watchers: Int?
 
-    @Option(help: "Updates due per second, timed from then (default: as fast as --clients get their answers).")
+    @Option(
+        help: "Updates per second, timed from when each is due (default: as fast as --clients get their answers).")
     var rate: String?
 
     @Option(help: "Seconds before the measured window (default: 1).", transform: TypedOption.seconds)
     var warmup: Double?
 
-    @Option(help: "What the updates must keep, else the exit code is 99: p99<10ms, rate>5k; may be repeated.")
+    @Option(help: "A limit for the updates; missing it exits with 99: p99<10ms, rate>5k; may be repeated.")
     var threshold: [String] = []
 
     package init() {}

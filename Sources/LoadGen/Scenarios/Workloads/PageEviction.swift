@@ -24,7 +24,8 @@ final class PageEviction: Sendable {
     func stop() { isStopped.store(true, ordering: .relaxed) }
 
     /// Evicts all files below a folder once.
-    /// - Parameter syncing: the kernel keeps pages that are not on the disk yet.
+    /// - Parameter syncing: whether to sync each file first. The kernel does not evict pages that are not on the disk
+    ///   yet.
     static func evict(below folder: String, syncing: Bool) {
         for name in (try? FileManager.default.subpathsOfDirectory(atPath: folder)) ?? [] {
             let file = open(folder + "/" + name, O_RDONLY | O_CLOEXEC)

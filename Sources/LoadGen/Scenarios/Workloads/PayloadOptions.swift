@@ -54,7 +54,7 @@ struct PayloadOptions: ParsableArguments {
 
 extension Payload {
     /// The size of values that are the whole file; nil without a file.
-    /// - Parameter option: gives values another size.
+    /// - Parameter option: the option that sets another size, for the error message.
     func wholeSize(within sizes: ClosedRange<Int>, else option: String) throws(LoadGenError) -> Int? {
         guard case .file(_, let bytes) = self else { return nil }
         guard sizes.contains(bytes.count) else {

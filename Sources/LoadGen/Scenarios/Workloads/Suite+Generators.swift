@@ -1,5 +1,6 @@
 // `LoadGen run --workers`: the same workload from several processes, for clusters that one generator can't keep busy.
-// Each is a run of its own, with keys and topics of its own, that reads back what it wrote; this one merges them.
+// Each generator is a separate run with its own keys and topics, and reads back what it wrote. This process merges
+// their results.
 import Base
 import Foundation
 import Glibc
@@ -60,7 +61,7 @@ extension Suite {
         record.checkThresholds(workload.thresholds, of: report.scenarios)
     }
 
-    /// What a generator measured.
+    /// Reads a generator's report.
     private static func part(in results: String) throws(LoadGenError) -> RunReport {
         guard let run = try? StoredRun.only(in: results) else { throw .failed("a generator ended without a result") }
         return try StoredRun.read(run)

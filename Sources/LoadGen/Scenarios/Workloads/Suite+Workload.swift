@@ -202,7 +202,7 @@ extension Suite {
 
     private func readTopic(_ workload: WorkloadPlan) throws(LoadGenError) {
         var load = try createTopics(workload)
-        let filling = begin("fill", "the topic that is read then", seconds: plan.warmupSeconds + plan.writeSeconds)
+        let filling = begin("fill", "the topic that will be read", seconds: plan.warmupSeconds + plan.writeSeconds)
         record.checkPreparation(try load.run(live: filling), of: "records")
         finish(.topics(load), of: workload)
         try meetOthers()

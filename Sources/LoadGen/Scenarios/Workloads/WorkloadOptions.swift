@@ -7,12 +7,12 @@ import Records
 import UserInput
 
 package struct WorkloadOptions: ParsableArguments {
-    @Argument(help: "What to load.")
+    @Argument(help: "The workload to run.")
     package var workload: Workload
 
     @Option(
         name: .customLong("protocol"),
-        help: "Keys go by resp, http, grpc or etcd (default: resp; scans: etcd), records by grpc or kafka.")
+        help: "For keys: resp, http, grpc or etcd (default: resp; scans: etcd). For records: grpc or kafka.")
     var wireProtocol: WireProtocol?
 
     @Option(
@@ -28,7 +28,7 @@ package struct WorkloadOptions: ParsableArguments {
 
     @Option(
         help: """
-            What the result must keep, else the exit code is 99: p95<10ms, rate>20k, or read:p99<2ms for one kind of \
+            A limit for the result; missing it exits with 99: p95<10ms, rate>20k, or read:p99<2ms for one kind of \
             operation; may be given several times.
             """)
     package var threshold: [String] = []
@@ -40,11 +40,11 @@ package struct WorkloadOptions: ParsableArguments {
     var distribution: String?
 
     @Option(
-        help: "For keys: how many; a mix that reads or deletes writes them first (default: 200000).",
+        help: "For keys: the number of keys; a mix that reads or deletes writes them first (default: 200000).",
         transform: TypedOption.count)
     package var keys: UInt32?
 
-    @Option(help: "For keys: the bytes of each, from 16 to 1024 (default: 16).", transform: TypedOption.bytes)
+    @Option(help: "For keys: the bytes of a key, from 16 to 1024 (default: 16).", transform: TypedOption.bytes)
     var keySize: Int?
 
     @Option(
@@ -77,7 +77,7 @@ package struct WorkloadOptions: ParsableArguments {
 
     @OptionGroup var content: PayloadOptions
 
-    @Option(help: "For topics: how many, each with --partitions (default: 1).", transform: TypedOption.count)
+    @Option(help: "For topics: their number, each with --partitions (default: 1).", transform: TypedOption.count)
     var topics: Int?
 
     @Option(
@@ -86,7 +86,7 @@ package struct WorkloadOptions: ParsableArguments {
     var recordSize: ClosedRange<Int>?
 
     @Option(
-        help: "For topics: records have so many different keys (default: no keys; compact: 100000).",
+        help: "For topics: the number of different record keys (default: no keys; compact: 100000).",
         transform: TypedOption.count)
     var recordKeys: Int?
 
@@ -125,7 +125,7 @@ package struct WorkloadOptions: ParsableArguments {
     @Option(help: "For topics: a setting, name=value; may be given several times.")
     var topicSetting: [String] = []
 
-    @Option(help: "For produce: who has stored a batch when it counts: none, leader or quorum (default: quorum).")
+    @Option(help: "For produce: who must store a batch before it counts: none, leader or quorum (default: quorum).")
     var acks: ProducerAcks?
 
     @Option(help: "For fanout and produce: readers of each partition that must have a batch (default: 4 and none).")
@@ -135,13 +135,13 @@ package struct WorkloadOptions: ParsableArguments {
 
     @OptionGroup var replay: ReplayOptions
 
-    @Option(help: "Processes that load the cluster together, each with --clients clients; --rate is that of all.")
+    @Option(help: "Processes that load the cluster together, each with --clients clients; --rate is their total.")
     var workers = 1
 
     @Option(
         help: """
-            For generators on several machines: a name for this run and how many there are, monday/4. They begin \
-            together; \(ProgramName.loadGen) merge makes one run of theirs.
+            For generators on several machines: a name for this run and the number of generators, such as monday/4. \
+            They begin together; \(ProgramName.loadGen) merge combines their results.
             """)
     var meet: String?
 
@@ -333,13 +333,13 @@ package struct WorkloadOptions: ParsableArguments {
         plan.connections = connections
         try OptionValue.check("connections", connections ?? 1, 1...suite.partitions)
         guard connections == nil || wireProtocol == .kafka else {
-            throw .usage("only Kafka's Fetch reads several partitions: add --protocol kafka to --connections")
+            throw .usage("--connections needs --protocol kafka here: only Kafka's Fetch reads several partitions")
         }
         guard [.grpc, .kafka].contains(wireProtocol ?? .grpc) else {
             throw .usage("records go by --protocol grpc or kafka")
         }
         guard wireProtocol == .kafka || ForeignSystem.named(in: [options.endpoints ?? ""]).0 == .kafka else { return }
-        guard plan.acks != .none else { throw .usage("by Kafka's protocol, --acks is leader or quorum") }
+        guard plan.acks != .none else { throw .usage("with Kafka's protocol, --acks must be leader or quorum") }
         guard workload != .consume else {
             throw .usage("consume measures the Swift client's reader; with --protocol kafka use backlog")
         }

@@ -45,7 +45,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     package var keys = KeyValueScenario.keys
     var hasDataSet: Bool = false
     var keyBytes: Int = KeyValueCodec.keySizes.lowerBound
-    /// Nil for the protocol's habit.
+    /// Nil for the protocol's default.
     var connections: Int?
     var expirySeconds: Int = 0
     var scanLength: Int = 100
@@ -87,7 +87,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     package static let scanLengthMax: Int = 1000
     /// The longest `--ttl`.
     static let expirySecondsMax: Int = 365 * 86_400
-    /// On one machine.
+    /// The most generators on one machine.
     static let generatorsMax = 64
     static let readersUsual = 4
     /// The keys and the share of tombstones of compact.
@@ -109,7 +109,8 @@ package struct WorkloadPlan: Hashable, Sendable {
             ? .keys : nil
     }
 
-    /// Refuses a load whose data can't fit a disk that all nodes share. What a closed loop writes is not known before.
+    /// Refuses a load whose data can't fit a disk that all nodes share. The size of a closed loop's data is not known
+    /// in advance.
     package func checkSpace(in suite: SuitePlan, freeBytes: Double) throws(LoadGenError) {
         let (needed, things, remedy) =
             workload.isAboutTopics
@@ -124,7 +125,8 @@ package struct WorkloadPlan: Hashable, Sendable {
                 + "has \(NumberText.fixed(freeBytes / 1e9, 1)) GB free; \(remedy)")
     }
 
-    /// The least that a paced load offers. A sweep may offer more than the servers take, so its lowest rate counts.
+    /// The lowest rate that a paced load offers, and its duration. A sweep may offer more than the servers accept, so
+    /// its lowest rate counts.
     private func offered(in suite: SuitePlan) -> (perSecond: Double, seconds: Double) {
         let seconds = suite.warmupSeconds + suite.writeSeconds
         guard let rates = suite.rates else { return (rate ?? 0, seconds) }
@@ -162,7 +164,7 @@ package struct WorkloadPlan: Hashable, Sendable {
         return min(bytes, retained) * Double(replicas ?? min(suite.nodes, 3))
     }
 
-    /// What `--dry-run` prints: a workload file with every value.
+    /// Returns the output of `--dry-run`: a workload file with every value.
     package func text(in suite: SuitePlan) -> String {
         var values: [(String, String?)] = [("workload", workload.row), ("protocol", wireProtocol?.rawValue)]
         func size(_ range: ClosedRange<Int>) -> String {

@@ -15,7 +15,7 @@ package struct ClockShift {
     package static var isPossible: Bool { CommandCapture.run(["cc", "--version"])?.status == 0 }
 
     /// Compiles the library into `folder` unless it is already there. The initial shift is zero.
-    /// - Parameter name: of the process; names its file.
+    /// - Parameter name: the name of the process, which is part of its shift file's name.
     init(folder: String, name: String) throws(LoadGenError) {
         libraryPath = folder + "/libclockshift.so"
         shiftPath = "\(folder)/\(name).clock-shift"
@@ -36,11 +36,11 @@ package struct ClockShift {
         }
         let line = ["cc", "-shared", "-fPIC", "-O1", "-o", path, source, "-ldl"]
         guard let output = CommandCapture.run(line, deadlineSeconds: 60), output.status == 0 else {
-            throw LoadGenError.failed("'\(line.joined(separator: " "))' failed: a false clock needs a C compiler")
+            throw LoadGenError.failed("'\(line.joined(separator: " "))' failed: shifting a clock needs a C compiler")
         }
     }
 
-    /// What the process must be started with.
+    /// The environment with which the process must be started.
     package var environment: [String: String] { ["LD_PRELOAD": libraryPath, "CLOCK_SHIFT_FILE": shiftPath] }
 
     /// A command-line prefix that sets `environment`.

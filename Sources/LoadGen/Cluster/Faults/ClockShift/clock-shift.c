@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 enum { second = 1000000000 };
-// A wait looks at the file again after this long.
+// A wait checks the file again after this long.
 static const int64_t slice = 10000000;
 // Bit 1 of glibc's condition says that its waits count on the monotonic clock (since glibc 2.25).
 static const unsigned condition_is_monotonic = 2;
