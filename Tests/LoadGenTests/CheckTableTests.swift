@@ -273,12 +273,12 @@ extension RunRecord {
 
     @Test func aShortRunStaysShort() {
         var plan = SuitePlan(.main, seed: 1, command: [])
-        for (window, patience) in [(2.0, 0.0), (3, 9), (8, 24)] {
+        for (window, timeout) in [(2.0, 0.0), (3, 9), (8, 24)] {
             plan.writeSeconds = window
-            #expect(plan.patienceSeconds == patience)
+            #expect(plan.quietTimeoutSeconds == timeout)
         }
-        #expect(RepeatBudget(patienceSeconds: 0).waitSeconds(windowSeconds: 3, repeats: 0, leads: true) == nil)
-        #expect(RepeatBudget(patienceSeconds: 2).waitSeconds(windowSeconds: 5, repeats: 0, leads: true) == 1)
+        #expect(RepeatBudget(quietTimeoutSeconds: 0).waitSeconds(windowSeconds: 3, repeats: 0, leads: true) == nil)
+        #expect(RepeatBudget(quietTimeoutSeconds: 2).waitSeconds(windowSeconds: 5, repeats: 0, leads: true) == 1)
     }
 
     @Test func aStalledDiskHitsOnlyLoadsThatWaitForIt() {
@@ -292,7 +292,7 @@ extension RunRecord {
     }
 
     @Test func repeatsHaveABound() {
-        var budget = RepeatBudget(patienceSeconds: 60)
+        var budget = RepeatBudget(quietTimeoutSeconds: 60)
         #expect(budget.waitSeconds(windowSeconds: 9, repeats: 1, leads: true) == RepeatBudget.waitSecondsMax)
         for (seconds, repeats) in [(9.0, 2), (61, 0), (1, 0)] {
             #expect(budget.waitSeconds(windowSeconds: seconds, repeats: repeats, leads: true) == nil)

@@ -8,7 +8,7 @@ import Testing
 
 /// The loop blocks its thread, which must not be one of those that run the tasks.
 private func run(
-    clients: Int, seconds: Double = 3600, _ tasks: @escaping @Sendable (TaskWire.Turns) async throws -> Void
+    clients: Int, seconds: Double = 3600, _ tasks: @escaping @Sendable (TaskWire.Gate) async throws -> Void
 ) async throws -> (result: LoopResult, parts: LoopTally) {
     try await withCheckedThrowingContinuation { continuation in
         _ = WorkerThread(name: "load") {
@@ -21,20 +21,20 @@ private func run(
 
 @Suite(.shared) struct TaskWireTests {
     @Test func operationsCountByTheirWeightsUntilATaskFails() async throws {
-        let (result, parts) = try await run(clients: 1) { turns in
-            for weight in [5, 0, 7] where await turns.next(0) {
-                if weight > 0 { turns.finishPart(0, since: MonotonicClock.now()) }
-                turns.finish(0, weight: weight)
+        let (result, parts) = try await run(clients: 1) { gate in
+            for weight in [5, 0, 7] where await gate.next(0) {
+                if weight > 0 { gate.finishPart(0, since: MonotonicClock.now()) }
+                gate.finish(0, weight: weight)
             }
-            if await turns.next(0) { throw LoadGenError.failed("gone") }
+            if await gate.next(0) { throw LoadGenError.failed("gone") }
         }
         #expect(result.all.counts.ok == 12 && result.all.latencies.count == 3 && parts.counts.ok == 2)
         #expect(result.all.counts.unknown == 1 && result.firstError == "gone")
     }
 
     @Test func anOperationThatNoTaskHasBegunEndsWithTheWindow() async throws {
-        let (result, _) = try await run(clients: 2, seconds: 0.05) { turns in
-            while await turns.next(0) { turns.finish(0) }
+        let (result, _) = try await run(clients: 2, seconds: 0.05) { gate in
+            while await gate.next(0) { gate.finish(0) }
         }
         #expect(result.firstError == nil && result.all.counts.unknown == 0)
     }

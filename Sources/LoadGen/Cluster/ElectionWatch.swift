@@ -22,7 +22,7 @@ package final class ElectionWatch: Sendable {
         self.probes = probes
         WorkerThread(name: "elections") { [self] in
             while !state.withLock({ $0.isStopping }) {
-                look()
+                readTerms()
                 let end = MonotonicClock.now() + UInt64(Self.pauseSeconds * 1e9)
                 while MonotonicClock.now() < end, !state.withLock({ $0.isStopping }) {
                     MonotonicClock.sleep(seconds: 0.05)
@@ -37,13 +37,13 @@ package final class ElectionWatch: Sendable {
     package func stop() -> (groups: Int, elections: UInt64) {
         state.withLock { $0.isStopping = true }
         while !hasEnded.load(ordering: .acquiring) { MonotonicClock.sleep(seconds: 0.005) }
-        look()
+        readTerms()
         return state.withLock { state in
             (state.newest.count, state.newest.reduce(0) { $0 + $1.value - (state.first[$1.key] ?? $1.value) })
         }
     }
 
-    private func look() {
+    private func readTerms() {
         for probe in probes {
             guard let terms = probe.metrics().map(Self.terms) else { continue }
             state.withLock { state in

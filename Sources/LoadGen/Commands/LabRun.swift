@@ -172,7 +172,8 @@ enum LabRun {
             // A comparison has done this before each of its samples.
             if !plan.isSample {
                 Writeback.finish(
-                    folder: URL(fileURLWithPath: data).deletingLastPathComponent().path, seconds: plan.patienceSeconds,
+                    folder: URL(fileURLWithPath: data).deletingLastPathComponent().path,
+                    seconds: plan.quietTimeoutSeconds,
                     isInterrupted: { Interruption.isRequested }
                 ) { bytes in
                     guard plan.progress != .json, plan.progress != .silent else { return }

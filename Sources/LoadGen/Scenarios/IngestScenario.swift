@@ -174,7 +174,7 @@ struct BatchWriter: LoopWorkload, Sendable {
     private var current: [(log: Int, batch: UInt64)] = []
     private var random: SeededRandom
     private var isPaced: Bool = false
-    private var turn: Int = 0
+    private var begun: Int = 0
 
     init(_ logs: [TopicWire.Log], seed: UInt64) {
         self.logs = logs
@@ -192,8 +192,8 @@ struct BatchWriter: LoopWorkload, Sendable {
     var weight: Int { logs[0].codec.shape.records }
 
     mutating func begin(_ client: Int, due: UInt64) -> Int {
-        let log = isPaced ? random.below(logs.count) : (current.count % logs.count == 0 ? client : turn) % logs.count
-        turn += 1
+        let log = isPaced ? random.below(logs.count) : (current.count % logs.count == 0 ? client : begun) % logs.count
+        begun += 1
         current[client] = (log, nextBatch[log])
         nextBatch[log] += 1
         if nextBatch[log] == IngestLedger.batchesMax {

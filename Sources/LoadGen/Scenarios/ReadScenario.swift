@@ -24,7 +24,7 @@ struct ReadScenarioPlan: Sendable {
 
 enum ReadScenario {
     /// Records between two clock reads.
-    private static let recordsPerLook: UInt64 = 1024
+    private static let recordsPerClockRead: UInt64 = 1024
 
     static func run(_ plan: ReadScenarioPlan, live: LiveCounters) async throws -> ScenarioResult {
         let begun = MonotonicClock.now()
@@ -69,11 +69,11 @@ enum ReadScenario {
         for try await record in client.records(of: topic, from: .earliest, options: ReadOptions(follows: false)) {
             count += 1
             bytes += record.value?.count ?? 0
-            guard count.isMultiple(of: recordsPerLook) else { continue }
-            live.add(ok: recordsPerLook)
+            guard count.isMultiple(of: recordsPerClockRead) else { continue }
+            live.add(ok: recordsPerClockRead)
             if MonotonicClock.now() >= end || Interruption.isRequested { break }
         }
-        live.add(ok: count % recordsPerLook)
+        live.add(ok: count % recordsPerClockRead)
         guard (Int(count) * shape.recordBytes.lowerBound...Int(count) * shape.recordBytes.upperBound).contains(bytes)
         else {
             throw LoadGenError.failed("\(count) records of \(topic) had \(bytes) bytes of values")

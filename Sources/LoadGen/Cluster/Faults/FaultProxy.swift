@@ -56,7 +56,7 @@ package final class FaultProxy: Sendable {
         let waking = ends[0]
         WorkerThread(name: "proxy") { [self] in
             var loop = ProxyLoop(links, listeners: sockets, waking: waking, seed: seed, bytes: bytes)
-            while loop.turn({ self.current }) {}
+            while loop.step({ self.current }) {}
             loop.close()
             hasEnded.store(true, ordering: .releasing)
         }

@@ -70,7 +70,7 @@ struct ProxyLoop: ~Copyable {
 
     /// Waits for events or a rule change, then handles the events under the newest rules. Returns false when `current`
     /// returns nil, which stops the proxy.
-    mutating func turn(_ current: () -> [[LinkRules]]?) -> Bool {
+    mutating func step(_ current: () -> [[LinkRules]]?) -> Bool {
         guard var rules = current() else { return false }
         now = MonotonicClock.now()
         obey(rules)

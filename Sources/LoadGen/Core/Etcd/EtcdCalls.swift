@@ -9,7 +9,7 @@ struct EtcdCalls: LoopWorkload {
         var key: Int = 0
         var write: UInt32 = 0
         /// The ledger's revision when the operation began.
-        var floor: UInt64 = 0
+        var revisionMin: UInt64 = 0
         /// For a list: the revision of its first page.
         var revision: UInt64 = 0
         var isRepeated: Bool = false
@@ -62,7 +62,7 @@ struct EtcdCalls: LoopWorkload {
     var awaitsEvents: Bool { watchers?.undelivered ?? 0 > 0 }
 
     mutating func begin(_ client: Int, due: UInt64) -> Int {
-        var call = Call(operation: client == shape.clients ? .list : operation, floor: ledger.revision)
+        var call = Call(operation: client == shape.clients ? .list : operation, revisionMin: ledger.revision)
         if client < shape.clients { operationsLeft -= 1 }
         switch call.operation {
         case .get: call.key = random.below(shape.keys)
@@ -100,13 +100,13 @@ struct EtcdCalls: LoopWorkload {
         case .create, .put, .compareAndSet:
             let result = try EtcdWriteResult(message, isTransaction: call.operation != .put)
             let revision = ledger.complete(
-                call.key, write: call.write, floor: call.floor, isRepeated: call.isRepeated, result)
+                call.key, write: call.write, revisionMin: call.revisionMin, isRepeated: call.isRepeated, result)
             if let revision { watchers?.expect(call.key, at: revision) }
         case .get, .page, .list:
             let page = try EtcdPage(message)
             let next = ledger.check(
                 page, from: call.key, isSingle: call.operation == .get, asked: call.revision,
-                floor: call.revision > 0 ? 0 : call.floor)
+                revisionMin: call.revision > 0 ? 0 : call.revisionMin)
             if call.operation == .list, let next {
                 calls[client].key = next
                 if call.revision == 0 { calls[client].revision = page.revision }

@@ -54,11 +54,11 @@ struct EtcdLedger {
 
     /// Ends the write of a reserved key.
     /// - Parameters:
-    ///   - floor: the ledger's revision when the write began.
+    ///   - revisionMin: the ledger's revision when the write began.
     ///   - isRepeated: an earlier attempt has an unknown outcome, so the compare may find this very write.
     /// - Returns: the write's revision; nil if it did not happen.
     mutating func complete(
-        _ key: Int, write: UInt32, floor: UInt64, isRepeated: Bool, _ result: EtcdWriteResult
+        _ key: Int, write: UInt32, revisionMin: UInt64, isRepeated: Bool, _ result: EtcdWriteResult
     ) -> UInt64? {
         entries[key].isBusy = false
         var written = result.revision
@@ -71,7 +71,9 @@ struct EtcdLedger {
             }
             written = current.modRevision
         }
-        if written <= floor { note(key, "was written at revision \(written), after \(floor) had been answered") }
+        if written <= revisionMin {
+            note(key, "was written at revision \(written), after \(revisionMin) had been answered")
+        }
         entries[key] = Entry(revision: written, write: write)
         revision = max(revision, written)
         return written
@@ -82,10 +84,12 @@ struct EtcdLedger {
     ///   - isSingle: the read was of this key alone, not of a page to the end of its kind.
     ///   - asked: the revision that the read named, or 0.
     /// - Returns: the first key of the next page, if there is one.
-    mutating func check(_ page: EtcdPage, from key: Int, isSingle: Bool, asked: UInt64, floor: UInt64) -> Int? {
+    mutating func check(_ page: EtcdPage, from key: Int, isSingle: Bool, asked: UInt64, revisionMin: UInt64) -> Int? {
         let left = isSingle ? 1 : shape.keys(of: shape.kind(of: key)) - key / shape.kinds
         let due = min(left, EtcdShape.pageKeys)
-        if page.revision < floor { note(key, "was read at revision \(page.revision), after \(floor) was answered") }
+        if page.revision < revisionMin {
+            note(key, "was read at revision \(page.revision), after \(revisionMin) was answered")
+        }
         revision = max(revision, page.revision)
         guard page.records.count == due, page.count == left, page.hasMore == (left > due) else {
             note(

@@ -42,7 +42,7 @@ package final class SeriesRecorder: Sendable {
         WorkerThread(name: "series") { [self] in
             while let due = state.withLock({ $0.isStopped ? nil : $0.subject?.due ?? UInt64.max }) {
                 MonotonicClock.sleep(until: min(due, MonotonicClock.now() + Self.sleepNanosecondsMax))
-                state.withLock { look(&$0, MonotonicClock.now()) }
+                state.withLock { sampleIfDue(&$0, MonotonicClock.now()) }
             }
         }
     }
@@ -122,7 +122,7 @@ package final class SeriesRecorder: Sendable {
     }
 
     /// Samples counters and processes when they are due.
-    private func look(_ state: inout State, _ now: UInt64) {
+    private func sampleIfDue(_ state: inout State, _ now: UInt64) {
         guard !state.isStopped else { return }
         if let subject = state.subject, now >= subject.due { cut(&state, now) }
         guard now >= state.processesDue else { return }

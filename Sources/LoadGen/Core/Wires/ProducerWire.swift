@@ -13,7 +13,7 @@ package final class ProducerWire: Wire {
         let number: UInt64
     }
 
-    private typealias Turn = [(ticket: Ticket, record: OutgoingRecord)]
+    private typealias Batch = [(ticket: Ticket, record: OutgoingRecord)]
 
     /// Keeps the jobs of the producer's tasks for the load's thread, and collects their answers.
     private final class Tasks: TaskExecutor {
@@ -29,12 +29,12 @@ package final class ProducerWire: Wire {
         func run(_ job: UnownedJob) { job.runSynchronously(on: asUnownedTaskExecutor()) }
 
         /// If no client can be created, nothing is answered, and the loop abandons the records.
-        func produce(_ turns: AsyncStream<Turn>, to topic: String, at endpoints: [String]) async {
+        func produce(_ batches: AsyncStream<Batch>, to topic: String, at endpoints: [String]) async {
             try? await withStrataClient(endpoints) { client in
                 try await withTaskExecutorPreference(self) {
                     try await client.withProducer { producer in
                         await withDiscardingTaskGroup { group in
-                            for await turn in turns { group.addTask { await self.send(turn, to: topic, producer) } }
+                            for await batch in batches { group.addTask { await self.send(batch, to: topic, producer) } }
                         }
                     }
                 }
@@ -43,10 +43,10 @@ package final class ProducerWire: Wire {
         }
 
         /// Records without a key stay with one partition for a long time, so their receipts come in order.
-        private func send(_ turn: Turn, to topic: String, _ producer: Producer) async {
+        private func send(_ batch: Batch, to topic: String, _ producer: Producer) async {
             var receipts: [(Ticket, PendingReceipt)] = []
-            receipts.reserveCapacity(turn.count)
-            for (ticket, record) in turn {
+            receipts.reserveCapacity(batch.count)
+            for (ticket, record) in batch {
                 do throws(ClientError) {
                     receipts.append((ticket, try await producer.enqueue(record, to: topic)))
                 } catch {
@@ -66,17 +66,17 @@ package final class ProducerWire: Wire {
 
     private let tasks: Tasks
     /// The number of clients bounds the records in this stream.
-    private let turns: AsyncStream<Turn>.Continuation
-    private var due: Turn = []
+    private let batches: AsyncStream<Batch>.Continuation
+    private var due: Batch = []
     /// Jobs that wait until the senders that were just answered have continued.
     private var ready: ArraySlice<UnownedJob> = []
     /// For each client, the number of the ticket whose answer it awaits. Answers to other tickets are ignored.
     private var awaited: [UInt64]
 
     package init(endpoints: [String], topic: String, clients: Int) {
-        let (stream, turns) = AsyncStream<Turn>.makeStream()
+        let (stream, batches) = AsyncStream<Batch>.makeStream()
         let tasks = Tasks()
-        (self.tasks, self.turns, awaited) = (tasks, turns, Array(repeating: 0, count: clients))
+        (self.tasks, self.batches, awaited) = (tasks, batches, Array(repeating: 0, count: clients))
         Task { await tasks.produce(stream, to: topic, at: endpoints) }
     }
 
@@ -89,7 +89,7 @@ package final class ProducerWire: Wire {
 
     package func exchange(until deadline: UInt64, _ answer: (Int, Reply, UInt64) throws -> Void) throws {
         if !due.isEmpty {
-            turns.yield(Swift.exchange(&due, with: []))
+            batches.yield(Swift.exchange(&due, with: []))
             while case let jobs = tasks.drain(until: 0), !jobs.isEmpty { jobs.forEach(tasks.run) }
         }
         var answers = tasks.answers.drain(until: 0)
@@ -107,7 +107,7 @@ package final class ProducerWire: Wire {
 
     /// Waits for the records in flight, which the client's own timeout bounds.
     package func close() {
-        turns.finish()
+        batches.finish()
         while let job = ready.popFirst() { tasks.run(job) }
         while !tasks.hasEnded.load(ordering: .acquiring) { tasks.drain(until: now() + 1_000_000).forEach(tasks.run) }
     }

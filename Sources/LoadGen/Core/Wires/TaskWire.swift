@@ -5,7 +5,7 @@ import Synchronization
 
 package final class TaskWire: Wire {
     /// The tasks' interface to the loop. It tells a task when to begin an operation, and receives the result.
-    package final class Turns: Sendable {
+    package final class Gate: Sendable {
         fileprivate enum Event {
             case done(weight: Int)
             /// A part of an operation that began at this time has ended.
@@ -85,7 +85,7 @@ package final class TaskWire: Wire {
         }
     }
 
-    private let turns: Turns
+    private let gate: Gate
     /// The state of each client: whether its task has an operation, and which operation the loop awaits.
     private var states: [State]
 
@@ -96,7 +96,7 @@ package final class TaskWire: Wire {
     }
 
     private init(clients: Int) {
-        turns = Turns(clients: clients)
+        gate = Gate(clients: clients)
         states = Array(repeating: .idle, count: clients)
     }
 
@@ -104,20 +104,20 @@ package final class TaskWire: Wire {
     /// - Parameter tasks: runs the task of each client. An error aborts the load.
     /// - Returns: the result, and the tally of the operations' parts.
     package static func run(
-        _ plan: LoopPlan, live: LiveCounters, tasks: @escaping @Sendable (Turns) async throws -> Void
+        _ plan: LoopPlan, live: LiveCounters, tasks: @escaping @Sendable (Gate) async throws -> Void
     ) throws(LoadGenError) -> (result: LoopResult, parts: LoopTally) {
         let wire = TaskWire(clients: plan.clients)
-        let running = Task { [turns = wire.turns] in
-            do { try await tasks(turns) } catch { turns.abort(error) }
+        let running = Task { [gate = wire.gate] in
+            do { try await tasks(gate) } catch { gate.abort(error) }
         }
         defer {
-            wire.turns.close()
+            wire.gate.close()
             try? Blocking.run { await running.value }
         }
         var (steps, edges) = (Steps(), 0)
         let result = try LoadLoop.run(plan, &steps, over: wire, live: live) {
             edges += 1
-            if edges == 2 { wire.turns.close() }
+            if edges == 2 { wire.gate.close() }
         }
         return (result, steps.parts ?? LoopTally(window: result.all.window, isPaced: false))
     }
@@ -126,18 +126,18 @@ package final class TaskWire: Wire {
 
     package func send(_ request: Request, of client: Int, isRetry: Bool) {
         states[client] = states[client] == .idle ? .running : .behind
-        if states[client] == .running { turns.wake(client) }
+        if states[client] == .running { gate.wake(client) }
     }
 
     package func exchange(until deadline: UInt64, _ answer: (Int, Reply, UInt64) throws -> Void) throws {
         // The loop passes a reply to the workload's `observe` if its number is above those of the clients.
         let stream = states.count + 1
-        for ((client, event), time) in turns.mailbox.drain(until: deadline) {
+        for ((client, event), time) in gate.mailbox.drain(until: deadline) {
             switch event {
             case .done(let weight):
                 let before = states[client]
                 states[client] = before == .behind ? .running : .idle
-                if before == .behind { turns.wake(client) }
+                if before == .behind { gate.wake(client) }
                 if before == .running { try answer(client, .stored(offset: UInt64(weight)), time) }
             case .part(let since): try answer(stream, .stored(offset: since), time)
             case .aborted(let reason):

@@ -48,7 +48,7 @@ struct KeyspaceEndpoint: Sendable {
     /// How a request for a watch was answered.
     enum Watch {
         case stream(HTTPClientResponse.Body)
-        case compacted(floor: UInt64)
+        case compacted(oldestRevision: UInt64)
         case failed
     }
 
@@ -89,9 +89,9 @@ struct KeyspaceEndpoint: Sendable {
         guard let response = try? await client.execute(request, timeout: timeout) else { return .failed }
         if response.status == .ok { return .stream(response.body) }
         guard let body = try? await response.body.collect(upTo: Self.answerBytesMax),
-            let floor = try? JSONDecoder().decode(Answer.self, from: Data(body.readableBytesView)).floor
+            let oldest = try? JSONDecoder().decode(Answer.self, from: Data(body.readableBytesView)).floor
         else { return .failed }
-        return .compacted(floor: floor)
+        return .compacted(oldestRevision: oldest)
     }
 
     /// The answer of `GET /v1/kv/{key}`, whose revisions are in its headers.

@@ -96,16 +96,18 @@ final class KeyspaceWorkload: Sendable {
 
     /// Watches until the task is cancelled.
     private func watch(_ number: Int, _ endpoints: [KeyspaceEndpoint]) async {
-        var turn = number
+        var attempt = number
         while !Task.isCancelled {
             let next = recorded.withLock { $0.watchers[number].next }
-            switch await endpoints[turn % endpoints.count].watch(from: next, timeout: Self.silenceMax) {
+            switch await endpoints[attempt % endpoints.count].watch(from: next, timeout: Self.silenceMax) {
             case .stream(let body): try? await read(body, for: number)
-            case .compacted(let floor):
-                recorded.withLock { $0.watchers[number].noteCompacted(oldestRevision: floor, members: endpoints.count) }
+            case .compacted(let oldest):
+                recorded.withLock {
+                    $0.watchers[number].noteCompacted(oldestRevision: oldest, members: endpoints.count)
+                }
             case .failed: break
             }
-            turn += 1
+            attempt += 1
             try? await Task.sleep(for: Self.retryPause)
         }
     }
@@ -142,10 +144,10 @@ final class KeyspaceWorkload: Sendable {
     /// Tries each node in turn, for as long as the cluster may take to recover from a fault.
     private func retry(on endpoints: [KeyspaceEndpoint], until isDone: (KeyspaceEndpoint) async -> Bool) async {
         let deadline = MonotonicClock.now() + UInt64(Nemesis.recoverySeconds * 1e9)
-        var turn = 0
+        var attempt = 0
         while MonotonicClock.now() < deadline, !Interruption.isRequested {
-            if await isDone(endpoints[turn % endpoints.count]) { return }
-            turn += 1
+            if await isDone(endpoints[attempt % endpoints.count]) { return }
+            attempt += 1
             try? await Task.sleep(for: Self.retryPause)
         }
     }

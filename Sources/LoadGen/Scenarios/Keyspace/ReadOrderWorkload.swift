@@ -64,13 +64,13 @@ final class ReadOrderWorkload: Sendable {
 
     /// Moves to the next node after each failure.
     private func count(on addresses: [SocketAddress]) {
-        var turn = 0
+        var attempt = 0
         while goesOn(after: Self.readPauseSeconds) {
-            let client = PipelineClient(addresses[turn % addresses.count])
+            let client = PipelineClient(addresses[attempt % addresses.count])
             while goesOn(after: Self.countPauseSeconds) {
                 guard case _?? = client.ask([["INCR", key]], seconds: Self.requestSeconds).first else { break }
             }
-            turn += 1
+            attempt += 1
         }
     }
 

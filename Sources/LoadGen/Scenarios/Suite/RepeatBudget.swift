@@ -15,8 +15,8 @@ struct RepeatBudget: Hashable, Sendable {
     private var spentSeconds: Double = 0
     private var hasWaitedInVain: Bool = false
 
-    /// A short run gets only three times its ``SuitePlan/patienceSeconds``.
-    init(patienceSeconds: Double) { seconds = min(Self.secondsMax, 3 * patienceSeconds) }
+    /// A short run gets only three times its ``SuitePlan/quietTimeoutSeconds``.
+    init(quietTimeoutSeconds: Double) { seconds = min(Self.secondsMax, 3 * quietTimeoutSeconds) }
 
     /// How long to wait for a quiet machine before a further window; nil if there must be none.
     /// - Parameter repeats: the further windows that the figure has had.

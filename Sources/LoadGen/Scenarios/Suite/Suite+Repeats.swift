@@ -7,7 +7,7 @@ import LoadCore
 
 extension Suite {
     /// The length of one noise check of the idle machine.
-    private static let lookSeconds: Double = 0.6
+    private static let noiseCheckSeconds: Double = 0.6
 
     /// Calls `measure`, which adds the rows of one window or a point. While those results are disturbed and the budget
     /// lasts, this removes them and calls `measure` again.
@@ -55,7 +55,7 @@ extension Suite {
         finishWriteback(seconds: seconds)
         repeat {
             noise.beginWindow()
-            MonotonicClock.sleep(seconds: Self.lookSeconds)
+            MonotonicClock.sleep(seconds: Self.noiseCheckSeconds)
             if MeasuredFigure(name: "", noise: noise.endWindow()).severest == nil { return true }
         } while Self.seconds(since: began) < seconds && !Interruption.isRequested
         return false

@@ -33,7 +33,7 @@ package final class Suite {
     ) {
         self.plan = plan
         self.target = target
-        repeatBudget = RepeatBudget(patienceSeconds: plan.patienceSeconds)
+        repeatBudget = RepeatBudget(quietTimeoutSeconds: plan.quietTimeoutSeconds)
         scenarios = plan.scenarios(on: target)
         self.started = started
         codec = KeyValueCodec(
@@ -120,7 +120,7 @@ package final class Suite {
             // during the rows of keys.
             if scenario == .keyWrites, target.cluster != nil {
                 progress.recorder.begin("", nil)
-                finishWriteback(seconds: plan.patienceSeconds)
+                finishWriteback(seconds: plan.quietTimeoutSeconds)
             }
             try run(scenario)
             // An interrupted scenario may have returned, to keep its row.

@@ -159,7 +159,7 @@ package struct SuitePlan: Hashable, Sendable {
     }
     /// The basis of the run's time limits for waiting for a quiet machine and for repeating windows. It is 0 for a
     /// smoke test.
-    package var patienceSeconds: Double {
+    package var quietTimeoutSeconds: Double {
         guard writeSeconds > RepeatBudget.windowSecondsMin else { return 0 }
         return min(expectedSeconds(isEmbedded: false) ?? .infinity, 3 * writeSeconds)
     }

@@ -72,12 +72,12 @@ final class TransactLoad: TransactionalWorkload {
             windowSeconds: ingest.windowSeconds)
         loop.giveUpSeconds = max(ingest.giveUpSeconds, Double(plan.timeoutMilliseconds) / 1000)
         loop.onInterruption = .endWindow
-        let (result, commits) = try TaskWire.run(loop, live: live) { turns in
+        let (result, commits) = try TaskWire.run(loop, live: live) { gate in
             await withDiscardingTaskGroup { group in
                 for number in 0..<self.producers {
                     group.addTask {
-                        do { try await TransactProducer(self, number: number, turns: turns).run() } catch {
-                            turns.abort(error)
+                        do { try await TransactProducer(self, number: number, gate: gate).run() } catch {
+                            gate.abort(error)
                         }
                     }
                 }
@@ -128,7 +128,7 @@ private final class TransactProducer {
     private let load: TransactLoad
     private let plan: TransactPlan
     private let id: String
-    private let turns: TaskWire.Turns
+    private let gate: TaskWire.Gate
     /// The number of the producer's first client in the loop.
     private let client: Int
     private var random: SeededRandom
@@ -136,9 +136,9 @@ private final class TransactProducer {
     /// The batches without an acknowledgement, the oldest first.
     private var inFlight: [Pending] = []
 
-    init(_ load: TransactLoad, number: Int, turns: TaskWire.Turns) {
+    init(_ load: TransactLoad, number: Int, gate: TaskWire.Gate) {
         self.load = load
-        self.turns = turns
+        self.gate = gate
         client = number * load.operationsInFlight
         plan = load.plan
         id = load.ledger.transactionalID(number)
@@ -211,7 +211,7 @@ private final class TransactProducer {
     /// slow commit, a transaction still gets half of the interval.
     private func writeTransactions(_ transact: Transact) async throws {
         var lastSent = MonotonicClock.now()
-        while await turns.next(client) {
+        while await gate.next(client) {
             let (start, interval) = (MonotonicClock.now(), UInt64(plan.commitMilliseconds) * 1_000_000)
             let due = max(lastSent + interval, start + interval / 2)
             let transaction = load.ledger.checker.withLock { $0.begin() }
@@ -223,18 +223,18 @@ private final class TransactProducer {
                         let count = min(load.ingest.shape.records, (plan.records ?? .max) - records)
                         inFlight.append(try await write(count, in: transaction, send))
                         records += count
-                    } while plan.records.map({ records < $0 }) ?? (MonotonicClock.now() < due && !turns.isEnding)
+                    } while plan.records.map({ records < $0 }) ?? (MonotonicClock.now() < due && !gate.isEnding)
                     lastSent = MonotonicClock.now()
                     try await drain(to: 0)
                     if aborts { throw PlannedAbort() }
                     load.ledger.checker.withLock { $0.requestCommit(transaction) }
                 }
                 load.ledger.checker.withLock { $0.end(transaction, as: .committed) }
-                turns.finishPart(client, since: lastSent)
-                turns.finish(client, weight: records)
+                gate.finishPart(client, since: lastSent)
+                gate.finish(client, weight: records)
             } catch is PlannedAbort {
                 load.ledger.checker.withLock { $0.end(transaction, as: .aborted) }
-                turns.finish(client, weight: 0)
+                gate.finish(client, weight: 0)
             }
         }
     }
@@ -243,12 +243,12 @@ private final class TransactProducer {
     /// The producer's clients take turns, and the oldest acknowledgement frees the next client.
     private func writePlainly(_ send: Send) async throws {
         let (records, clients) = (plan.records ?? load.ingest.shape.records, load.operationsInFlight)
-        var turn = 0
+        var nextClient = 0
         while true {
             try await drain(to: clients - 1)
-            let current = client + turn
-            turn = (turn + 1) % clients
-            guard await turns.next(current) else { return try await drain(to: 0) }
+            let current = client + nextClient
+            nextClient = (nextClient + 1) % clients
+            guard await gate.next(current) else { return try await drain(to: 0) }
             var rest = records
             while rest > 0 {
                 let count = min(load.ingest.shape.records, rest)
@@ -256,10 +256,10 @@ private final class TransactProducer {
                 let batch = load.ledger.checker.withLock { $0.begin() }
                 load.ledger.checker.withLock { $0.requestCommit(batch) }
                 let pending = try await write(count, in: batch, send)
-                inFlight.append { [load, turns, isLast = rest == 0] in
+                inFlight.append { [load, gate, isLast = rest == 0] in
                     try await pending()
                     load.ledger.checker.withLock { $0.end(batch, as: .committed) }
-                    if isLast { turns.finish(current, weight: records) }
+                    if isLast { gate.finish(current, weight: records) }
                 }
             }
         }

@@ -119,7 +119,7 @@ struct KeyChooser: Sendable {
     /// Coprime to `count`, so that `rank * stride % count` is a permutation.
     private let stride: Int
     /// The next key of `sequential`.
-    private var turn: Int = 0
+    private var nextInSequence: Int = 0
 
     /// - Parameter count: the initial number of keys, at least 1. `latest` and `exponential` prefer keys added later.
     /// - Complexity: O(count) for a skewed distribution.
@@ -150,8 +150,8 @@ struct KeyChooser: Sendable {
             return isHot ? random.below(hot) : hot + random.below(present - hot)
         case .scrambled: return Int(Self.hash(zipf?.rank(&random) ?? 0) % UInt(count))
         case .sequential:
-            defer { turn = (turn + 1) % count }
-            return turn
+            defer { nextInSequence = (nextInSequence + 1) % count }
+            return nextInSequence
         case .exponential(let keys, let operations):
             let decay = -log1p(-operations) / (Double(count) * keys)
             // The inverse of the distribution function, cut off at the oldest key.

@@ -99,7 +99,7 @@ int timespec_get(struct timespec *time, int base) {
 }
 
 // Returns the real time of the next check. Sets `is_last` if that time is the shifted deadline.
-static struct timespec next_look(const struct timespec *deadline, int *is_last) {
+static struct timespec next_check(const struct timespec *deadline, int *is_last) {
     int64_t now = real_now();
     int64_t end = count(deadline) - offset();
     *is_last = end <= now + slice;
@@ -113,9 +113,9 @@ int sem_timedwait(sem_t *restrict semaphore, const struct timespec *restrict dea
     if (deadline->tv_nsec < 0 || deadline->tv_nsec >= second) return real(semaphore, deadline);
     for (;;) {
         int is_last;
-        struct timespec look = next_look(deadline, &is_last);
-        if (look.tv_sec < 0) look = span(0);
-        int outcome = real(semaphore, &look);
+        struct timespec check = next_check(deadline, &is_last);
+        if (check.tv_sec < 0) check = span(0);
+        int outcome = real(semaphore, &check);
         if (outcome == 0 || errno != ETIMEDOUT || is_due(deadline)) return outcome;
     }
 }
@@ -131,9 +131,9 @@ static int wait_by_wall(
     pthread_mutex_t *mutex, const struct timespec *deadline) {
     for (;;) {
         int is_last;
-        struct timespec look = next_look(deadline, &is_last);
-        if (look.tv_sec < 0) look = span(0);
-        int outcome = wait(condition, mutex, &look);
+        struct timespec check = next_check(deadline, &is_last);
+        if (check.tv_sec < 0) check = span(0);
+        int outcome = wait(condition, mutex, &check);
         if (outcome != ETIMEDOUT || is_due(deadline)) return outcome;
     }
 }
@@ -155,9 +155,9 @@ int pthread_cond_clockwait(
     }
     for (;;) {
         int is_last;
-        struct timespec look = next_look(deadline, &is_last);
-        if (look.tv_sec < 0) look = span(0);
-        int outcome = real(condition, mutex, clock, &look);
+        struct timespec check = next_check(deadline, &is_last);
+        if (check.tv_sec < 0) check = span(0);
+        int outcome = real(condition, mutex, clock, &check);
         if (outcome != ETIMEDOUT || is_due(deadline)) return outcome;
     }
 }
@@ -167,9 +167,9 @@ int pthread_mutex_timedlock(pthread_mutex_t *restrict mutex, const struct timesp
     if (deadline->tv_nsec < 0 || deadline->tv_nsec >= second) return real(mutex, deadline);
     for (;;) {
         int is_last;
-        struct timespec look = next_look(deadline, &is_last);
-        if (look.tv_sec < 0) look = span(0);
-        int outcome = real(mutex, &look);
+        struct timespec check = next_check(deadline, &is_last);
+        if (check.tv_sec < 0) check = span(0);
+        int outcome = real(mutex, &check);
         if (outcome != ETIMEDOUT || is_due(deadline)) return outcome;
     }
 }
@@ -179,8 +179,8 @@ int clock_nanosleep(clockid_t clock, int flags, const struct timespec *time, str
     if (!is_wall(clock) || !(flags & TIMER_ABSTIME)) return real(clock, flags, time, rest);
     while (!is_due(time)) {
         int is_last;
-        struct timespec look = next_look(time, &is_last);
-        int outcome = real(clock, flags, &look, rest);
+        struct timespec check = next_check(time, &is_last);
+        int outcome = real(clock, flags, &check, rest);
         if (outcome != 0) return outcome;
     }
     return 0;
