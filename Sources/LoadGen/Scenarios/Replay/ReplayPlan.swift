@@ -160,7 +160,7 @@ struct ReplayPlan: Hashable, Sendable {
             notes.append("Columns that are not used: \(names).")
         }
         if preloads, survey.keys > KeyFilter.keysUsualMax {
-            notes.append("The trace has so many keys that the preload misses a few of them.")
+            notes.append("The trace has so many keys that the preload misses some of them.")
         }
         return ReplaySummary(
             format: findings.format.rawValue, speed: speed, operations: survey.operations, preloadedKeys: preloadedKeys,
