@@ -1,6 +1,6 @@
 # An image with a node (`strata`) and the load generator (`strata-loadgen`). Build it from the repository's root:
 #     docker build --file Deploy/docker/Dockerfile --tag strata .
-# The packages of the second stage are what the programs load.
+# The second stage installs the libraries that the programs load.
 FROM swift:6.3.1-bookworm AS build
 
 # Bookworm's security updates are wanted, so no versions are named.
@@ -12,7 +12,7 @@ RUN apt-get update \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
 COPY . .
-# What `strata --version` says: --build-arg STRATA_COMMIT="$(git rev-parse HEAD)".
+# The commit that `strata --version` prints: --build-arg STRATA_COMMIT="$(git rev-parse HEAD)".
 ARG STRATA_COMMIT=""
 # The programs are stripped, so debug information would only cost time.
 ENV DEBUG_INFO=none
@@ -44,8 +44,8 @@ RUN apt-get update \
     && install --directory --owner=10001 --group=0 --mode=1777 /var/lib/strata
 COPY --from=build /image/ /
 
-# In a container every address is inside: the engine's published ports decide who reaches it. Still the node starts only
-# with certificates (STRATA_TLS_CERTIFICATE, STRATA_TLS_KEY, STRATA_TLS_AUTHORITY) or with STRATA_INSECURE_LISTEN=true.
+# The node listens on all interfaces of the container, and the published ports decide who reaches it. It still needs
+# certificates (STRATA_TLS_CERTIFICATE, STRATA_TLS_KEY, STRATA_TLS_AUTHORITY) or STRATA_INSECURE_LISTEN=true to start.
 ENV STRATA_ADDRESS=0.0.0.0:9092 \
     STRATA_HTTP=0.0.0.0:8080 \
     STRATA_RESP=0.0.0.0:6379 \
@@ -59,9 +59,9 @@ EXPOSE 6379 8080 9092 9093
 # A node hands its leaderships over before it ends, within 5 seconds. It runs as process 1 and starts no children, so
 # it needs no init process.
 STOPSIGNAL SIGTERM
-# The check sends no secret, so it takes any certificate.
+# The check sends no secret, so it may accept any certificate.
 HEALTHCHECK --interval=10s --timeout=3s --start-period=60s --retries=3 \
     CMD ["sh", "-c", "curl -fsSk -o /dev/null http${STRATA_TLS_CERTIFICATE:+s}://127.0.0.1:8080/healthz"]
 
-# The engines' seccomp profiles forbid io_uring. For STRATA_IO=uring, run with the seccomp.json beside this file.
+# Default seccomp profiles forbid io_uring. For STRATA_IO=uring, run with the seccomp.json beside this file.
 ENTRYPOINT ["/usr/bin/strata"]

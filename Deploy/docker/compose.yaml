@@ -9,7 +9,7 @@
 # set NODE_NETWORK to three other numbers. If the engine runs in a virtual machine or without root, add desktop.yaml.
 x-image: &image
   image: strata
-  # node1 builds it.
+  # The service node1 builds this image.
   pull_policy: never
 
 x-node: &node
@@ -19,7 +19,7 @@ x-node: &node
 
 x-settings: &settings
   STRATA_INSECURE_LISTEN: "true"
-  # etcd's clients need it.
+  # etcd's clients need history.
   STRATA_HISTORY: "on"
 
 services:
@@ -108,7 +108,7 @@ services:
       default: {ipv4_address: "${NODE_NETWORK:-10.92.92}.17"}
     volumes: ["node7:/var/lib/strata"]
 
-  # Starts only with `docker compose run`, whose further words replace the command. Its reports go to the repository's
+  # Starts only with `docker compose run`, whose extra arguments replace the command. Its reports go to the repository's
   # folder Results, or to the one that RESULTS names. It runs as that folder's owner, who can then read and delete them.
   loadgen:
     <<: *image
@@ -152,7 +152,7 @@ networks:
       config:
         - subnet: ${NODE_NETWORK:-10.92.92}.0/24
           gateway: ${NODE_NETWORK:-10.92.92}.1
-          # For all other containers, so that none takes the address of a node that is down.
+          # The range for all other containers, so that none takes the address of a node that is down.
           ip_range: ${NODE_NETWORK:-10.92.92}.128/25
 
 volumes:

@@ -1,4 +1,4 @@
-# Scrapes the nodes of a Strata cluster. The nodes stand in nodes.yml, which may be changed while Prometheus runs.
+# Scrapes the nodes of a Strata cluster. They are listed in nodes.yml, which may be changed while Prometheus runs.
 global:
   scrape_interval: 5s
   evaluation_interval: 15s

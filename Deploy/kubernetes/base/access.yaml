@@ -1,4 +1,4 @@
-# A node that is stopped asks how many pods the set is to have: only then it knows whether it leaves for good.
+# Lets a stopping pod read the StatefulSet's desired size, which tells it whether its node leaves the cluster.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -1,4 +1,4 @@
-# Three nodes with what every installation has. Apply one of the overlays, not this.
+# Three nodes, with the resources that all overlays share. Apply one of the overlays, not this folder.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:

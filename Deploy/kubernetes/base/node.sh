@@ -1,11 +1,11 @@
 #!/bin/sh
-# What a pod of the StatefulSet does besides running a node: it finds the others by their names, has itself added to the
-# cluster when the set was scaled up, and removed when it was scaled down. A restart must never look like either.
+# The entry point of a pod of the StatefulSet. It runs a node and finds the other nodes by name. It adds the node to the
+# cluster after a scale-up, and removes it on a scale-down. A restart must never add or remove a node.
 #     node.sh run | leave (before the stop)
-# A new pod may have no network for a while, so `run` does in the background what needs other nodes.
+# A new pod may have no network for a while, so `run` contacts other nodes in the background.
 # FOUNDERS is the number of pods that form the cluster at its very first start. It never changes after that.
 set -eu
-# As process 1, a shell without these would not stop.
+# As process 1, a shell ignores these signals unless it traps them.
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
@@ -20,7 +20,7 @@ self=http${STRATA_TLS_CERTIFICATE:+s}://127.0.0.1:8080
 
 say() { echo "node.sh: $*" >&2; }
 
-# The founders without this pod: a cluster is never scaled below them, so each other node can rely on these.
+# Prints the founders except this pod. A scale-down never removes a founder, so every node can rely on them.
 peers() {
     other=0
     while [ "$other" -lt "$FOUNDERS" ]; do
@@ -29,7 +29,7 @@ peers() {
     done
 }
 
-# Prints what the first peer that answers says of the cluster, and its name in the first line.
+# Prints the name of the first peer that answers, and then its `cluster status`.
 cluster() {
     for peer in $(peers); do
         if status=$(timeout 5 strata cluster status --endpoint "$peer:8080" 2>/dev/null); then
@@ -40,13 +40,13 @@ cluster() {
     return 1
 }
 
-# A folder has one from the moment that its node is a member.
+# A data folder has a cluster ID once its node is a member.
 has_cluster_id() { grep -qs '"clusterID"' "$data/node/node.json"; }
 
-# Without credentials, so it takes any certificate.
+# The request has no credentials, so it may accept any certificate.
 answers() { curl --fail --silent --insecure --max-time 5 --output /dev/null "$self$1"; }
 
-# Members stand in a table, with their addresses behind their names.
+# `cluster status` prints a row for each member, with its name and then its address.
 is_member() { echo "$1" | grep -q "^$name  *[^ ]*:9092 "; }
 
 remove() {
@@ -66,7 +66,7 @@ must_join() {
 
 run() {
     if [ -e "$leaving" ]; then
-        # The set was scaled down, and up again later: what this volume holds belongs to the member that was removed.
+        # The set was scaled down, and up again later. The data on this volume belongs to the removed member.
         until remove; do say "waiting for a member to answer"; sleep 1; done
         rm -rf "$data" "$leaving"
     fi
@@ -83,7 +83,7 @@ run() {
     exec strata
 }
 
-# Has the node added. Until then the pod is not ready, and the node logs what it waits for.
+# Adds the node to the cluster. Until then the pod is not ready, and the node logs what it waits for.
 join() {
     until has_cluster_id; do
         if status=$(cluster) && echo "$status" | grep -q "^$name waits to be added"; then
@@ -122,8 +122,8 @@ keep_users() {
     done
 }
 
-# Removes the node only when the set is to have fewer pods than this one's number says; a set that is stopped (0 pods),
-# deleted or updated keeps its members.
+# Removes the node only if a scale-down drops this pod's ordinal. A set that is stopped (0 pods), deleted or updated
+# keeps its members.
 leave() {
     account=/var/run/secrets/kubernetes.io/serviceaccount
     sets="apis/apps/v1/namespaces/$(cat "$account/namespace")/statefulsets"
@@ -135,7 +135,7 @@ leave() {
     if [ "$ordinal" -lt "$FOUNDERS" ]; then say "$name is a founder and stays a member"; return; fi
     touch "$leaving"
     remove
-    # The node gives its groups away, and ends by itself once each has let it go.
+    # The node hands over its groups, and exits once every group has removed it.
     while answers /healthz; do sleep 1; done
 }
 

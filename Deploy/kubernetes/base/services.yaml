@@ -1,4 +1,4 @@
-# Gives each pod a name (strata-0.strata-nodes), also before it is ready: nodes need each other to become so.
+# Gives each pod a name (strata-0.strata-nodes), even before it is ready: nodes need each other to become ready.
 apiVersion: v1
 kind: Service
 metadata:

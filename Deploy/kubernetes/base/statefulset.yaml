@@ -16,9 +16,9 @@ spec:
       labels: {app.kubernetes.io/name: strata}
     spec:
       serviceAccountName: strata
-      # Its variables would begin with STRATA_, as the node's settings do.
+      # The variables of service links would begin with STRATA_, as the node's settings do.
       enableServiceLinks: false
-      # A node that is removed first gives its groups away.
+      # A node that is being removed needs this time to hand over its groups.
       terminationGracePeriodSeconds: 300
       securityContext:
         runAsNonRoot: true
@@ -44,7 +44,7 @@ spec:
             - {name: STRATA_HTTP, value: "0.0.0.0:8080"}
             - {name: STRATA_RESP, value: "0.0.0.0:6379"}
             - {name: STRATA_PEER_PORT, value: "9093"}
-            # Only the network policy keeps strangers out. overlays/production has TLS and users instead.
+            # Only the network policy limits access. overlays/production has TLS and users instead.
             - {name: STRATA_INSECURE_LISTEN, value: "true"}
           ports:
             - {name: grpc, containerPort: 9092}

@@ -1,5 +1,5 @@
 # Four load generators that begin together, each with keys of its own: one alone may be slower than the nodes. Each pod
-# prints its results as JSON, of which `LoadGen merge` makes one run.
+# prints its results as JSON, and `LoadGen merge` combines them into one run.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -37,18 +37,18 @@ spec:
             - --duration=30
             - --json
             - --no-write
-          # Beside secured nodes, this config map and the Secret below hold the credentials.
+          # For secured nodes, this config map and the Secret below hold the credentials.
           envFrom:
             - configMapRef: {name: strata-load, optional: true}
           env:
             - name: JOB_COMPLETION_INDEX
               valueFrom:
                 fieldRef: {fieldPath: "metadata.annotations['batch.kubernetes.io/job-completion-index']"}
-            # Of this Job alone, so that the next one does not meet what is left of it.
+            # Unique to this Job, so that the next Job does not find this one's leftovers.
             - name: JOB
               valueFrom:
                 fieldRef: {fieldPath: "metadata.labels['batch.kubernetes.io/controller-uid']"}
-          # So little that all four start on a small cluster. Give each two processors for figures that you rely on.
+          # Small, so that all four start on a small cluster. Give each two processors for figures that you rely on.
           resources:
             requests: {cpu: 100m, memory: 256Mi}
           securityContext:

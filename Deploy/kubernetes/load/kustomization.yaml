@@ -1,6 +1,6 @@
 # The load generator from several pods at once. It measures the nodes of its own namespace, secured or not:
 #     kubectl apply --namespace strata --kustomize Deploy/kubernetes/load
-# One result of all, when the Job is complete:
+# When the Job is complete, merge the pods' results:
 #     for pod in $(kubectl get pods --namespace strata --selector job-name=strata-load --output name); do
 #         kubectl logs --namespace strata $pod >${pod#pod/}.log
 #     done

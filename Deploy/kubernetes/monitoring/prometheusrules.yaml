@@ -98,7 +98,7 @@ spec:
           expr: strata_disk_free_bytes < clamp_max(strata_disk_size_bytes / 20, 268435456)
           labels: {severity: critical}
           annotations:
-            summary: "The disk of {{ $labels.instance }} is full but for {{ $value | humanize1024 }}B: no records are taken"
+            summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free: records are refused"
             runbook_url: Docs/Alerts.md#stratadiskfull
         - alert: StrataDiskFilling
           expr: instance:strata_disk_free:ratio < 0.15 or predict_linear(strata_disk_free_bytes[1h], 4 * 3600) < 0
@@ -112,7 +112,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: "One log write of a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+            summary: "The 99th percentile of log writes is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
             runbook_url: Docs/Alerts.md#stratadiskslow
         - alert: StrataWritesHeldBack
           expr: rate(strata_writes_held_seconds_total[5m]) > 0.2
@@ -158,7 +158,7 @@ spec:
           for: 10m
           labels: {severity: warning}
           annotations:
-            summary: "One {{ $labels.api }} of a hundred takes {{ $value | humanizeDuration }}"
+            summary: "The 99th percentile of {{ $labels.api }} is {{ $value | humanizeDuration }}"
             runbook_url: Docs/Alerts.md#stratarequestsslow
         - alert: StrataConsumersFallBehind
           expr: >-
@@ -232,7 +232,7 @@ spec:
             sum by (api, le) (rate(strata_request_seconds_bucket{api!="Status"}[5m])))
         - record: instance:strata_log_write_seconds:p99_5m
           expr: histogram_quantile(0.99, sum by (instance, le) (rate(strata_log_write_seconds_bucket[5m])))
-        # Of requests that were the node's to answer: neither the client's mistake nor sent to the leader.
+        # The share of requests that failed. Invalid requests and redirects to the leader don't count.
         - record: instance:strata_requests_failed:ratio_rate5m
           expr: >-
             sum by (instance) (rate(strata_requests_total{outcome=~"failed|unavailable",api!="Status"}[5m]))

@@ -1,5 +1,5 @@
-# What somebody has to look at. `critical`: clients notice it now, or will within hours. `warning`: look today.
-# Each alert has a heading of its name in Docs/Alerts.md that says what to do.
+# Alerts. `critical`: clients notice the problem now, or will within hours. `warning`: check it today.
+# Docs/Alerts.md has a section for each alert that says what to do.
 groups:
   - name: strata-availability
     rules:
@@ -94,7 +94,7 @@ groups:
         expr: strata_disk_free_bytes < clamp_max(strata_disk_size_bytes / 20, 268435456)
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full but for {{ $value | humanize1024 }}B: no records are taken"
+          summary: "The disk of {{ $labels.instance }} has only {{ $value | humanize1024 }}B free: records are refused"
           runbook_url: Docs/Alerts.md#stratadiskfull
       - alert: StrataDiskFilling
         expr: instance:strata_disk_free:ratio < 0.15 or predict_linear(strata_disk_free_bytes[1h], 4 * 3600) < 0
@@ -108,7 +108,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "One log write of a hundred takes {{ $value | humanizeDuration }} on {{ $labels.instance }}"
+          summary: "The 99th percentile of log writes is {{ $value | humanizeDuration }} on {{ $labels.instance }}"
           runbook_url: Docs/Alerts.md#stratadiskslow
       - alert: StrataWritesHeldBack
         expr: rate(strata_writes_held_seconds_total[5m]) > 0.2
@@ -154,7 +154,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "One {{ $labels.api }} of a hundred takes {{ $value | humanizeDuration }}"
+          summary: "The 99th percentile of {{ $labels.api }} is {{ $value | humanizeDuration }}"
           runbook_url: Docs/Alerts.md#stratarequestsslow
       - alert: StrataConsumersFallBehind
         expr: >-

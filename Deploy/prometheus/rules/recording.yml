@@ -1,5 +1,5 @@
-# Ratios and percentiles that alerts compare and that dashboards of one's own may start from, named
-# level:metric:operation as Prometheus recommends.
+# Ratios and percentiles for the alerts and for your own dashboards. They are named level:metric:operation, as
+# Prometheus recommends.
 groups:
   - name: strata-recording
     rules:
@@ -13,7 +13,7 @@ groups:
           sum by (api, le) (rate(strata_request_seconds_bucket{api!="Status"}[5m])))
       - record: instance:strata_log_write_seconds:p99_5m
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(strata_log_write_seconds_bucket[5m])))
-      # Of requests that were the node's to answer: neither the client's mistake nor sent to the leader.
+      # The share of requests that failed. Invalid requests and redirects to the leader don't count.
       - record: instance:strata_requests_failed:ratio_rate5m
         expr: >-
           sum by (instance) (rate(strata_requests_total{outcome=~"failed|unavailable",api!="Status"}[5m]))

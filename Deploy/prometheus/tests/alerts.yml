@@ -1,5 +1,5 @@
 # promtool test rules Deploy/prometheus/tests/alerts.yml
-# A cluster in which everything is wrong at once sets off every alert; a healthy one none.
+# A cluster with every problem at once fires every alert. A healthy cluster fires none.
 rule_files: [../rules/alerts.yml, ../rules/recording.yml]
 evaluation_interval: 1m
 

@@ -13,7 +13,7 @@ resources:
 patches:
   - path: statefulset.yaml
   - path: security.yaml
-  # Of a monitoring namespace, only Prometheus may call the nodes.
+  # In a monitoring namespace, only Prometheus may call the nodes.
   - target: {kind: NetworkPolicy, name: strata}
     patch: |
       - op: add

@@ -31,7 +31,7 @@ spec:
             - {name: tls, mountPath: /etc/strata-tls, readOnly: true}
             - {name: admin, mountPath: /etc/strata-admin, readOnly: true}
       volumes:
-        # Pods of one set can't have a Secret each. Mounted whole, it also follows renewals, as a subPath would not.
+        # Pods of one set can't have a Secret each. It is mounted whole, because a subPath would miss renewals.
         - name: tls
           secret: {secretName: strata-nodes, defaultMode: 0440}
         # Needed only until strata-0 has made the users.
