@@ -9,19 +9,18 @@ package enum ConfigurationReference {
         <!-- Made by `Server config reference`; change Sources/Server/Configuration/ instead. -->
         # Configuration
 
-        A node's settings come from flags, from the environment and from a file (`--config FILE`, or `STRATA_CONFIG`).
-        Flags go before the environment, which goes before the file. Each source is checked whole before anything is
-        started or created, also where another one goes before it.
+        A node reads its settings from flags, from environment variables and from a file (`--config FILE`, or
+        `STRATA_CONFIG`). A flag overrides a variable, and a variable overrides the file.
 
-        - `Server config show` takes the same flags, environment and file as the node and prints each value and where it
-          comes from.
-        - `Server config check FILE` says whether a node would take the file. It also checks the certificates, the
-          listeners' addresses, the data folder, and the audit and trace files, so run it on the node's machine as the
-          node's user. A port may be in use.
-        - A node reads its file again on `SIGHUP`. Settings marked *reload* change at once; for the others the log says
-          that they wait for a restart. A file that is wrong by then changes nothing, and the log says why.
+        - `Server config show` prints each setting's value and its source. Give it the same flags, environment and file
+          as the node.
+        - `Server config check FILE` says whether a node would accept the file. It also checks the certificates, the
+          listeners' addresses, the data folder, and the audit and trace files. So run it on the node's machine, as the
+          node's user. It accepts a port that is in use, so the node may keep running.
+        - `SIGHUP` makes a node read its file again. Settings marked *reload* change at once, and the log names the
+          changed settings that need a restart. If the file is invalid, nothing changes and the log says why.
 
-        | key in the file | environment | flag | default | what it is |
+        | key in the file | environment | flag | default | meaning |
         |---|---|---|---|---|
 
         """ + Setting.all.map(row).joined(separator: "\n") + rules
@@ -37,9 +36,9 @@ package enum ConfigurationReference {
     private static func bounds(of kind: Setting.Kind) -> String? {
         switch kind {
         case .name: "1 to 64 letters, digits, `.`, `_` or `-`."
-        case .number(let range, _):
-            range.upperBound == UInt64(Int64.max)
-                ? "From \(range.lowerBound)." : "\(range.lowerBound) to \(range.upperBound)."
+        case .number(let range, _) where range.upperBound == UInt64(Int64.max):
+            range.lowerBound == 0 ? nil : "At least \(range.lowerBound)."
+        case .number(let range, _): "Range: \(range.lowerBound) to \(range.upperBound)."
         case .faults: "Kinds: \(DiskFault.Kind.allCases.map(\.rawValue).joined(separator: ", ")); some take `=number`."
         case .text, .address, .peers, .advertised, .flag, .word, .version: nil
         }
@@ -55,25 +54,25 @@ package enum ConfigurationReference {
 
         ## Values
 
-        Flags, variables and the file take the same values. Blanks around a value are ignored, and so is the letter case
-        of units and choices. `Server config show` prints numbers in the unit of the table above.
+        Flags, variables and the file accept the same values. Spaces around a value are ignored. Units and choices are
+        case-insensitive. `Server config show` prints numbers in the units of the table above.
 
         | kind | examples | note |
         |---|---|---|
         | time | `300ms`, `1s`, `1.5s`, `1m` | A bare number counts milliseconds. |
         | bytes | `4096`, `512k`, `1GB`, `64 MiB` | `k` and `kB` are 1000, `Ki` and `KiB` 1024; likewise M, G, T. |
         | count | `500`, `10k`, `1.5M`, `1_000` | A rate of requests or bytes may end with `/s`. |
-        | truth value | `true`, `yes`, `on`, `1`; `false`, `no`, `off`, `0` | Also for choices that have on or off. |
+        | Boolean | `true`, `yes`, `on`, `1`; `false`, `no`, `off`, `0` | These also work for `on` and `off` choices. |
         | choice | `INFO`, `warn`, `io_uring` | |
         | address | `8080`, `:8080`, `host:8080`, `http://host:8080` | `https://` needs the TLS files. |
         | path | `/var/lib/strata`, `~/strata` | `~` is the home folder, unless the path exists as written. |
 
-        `1,5` and `1.000` are refused, because the mark may stand for a fraction or for thousands.
+        `1,5` and `1.000` are refused, because the comma or dot could be a decimal or a thousands separator.
 
         ## The file
 
-        A file whose name ends with `.yaml` or `.yml` is YAML, any other is JSON. It may be UTF-8 or UTF-16, with or
-        without a byte order mark. Write a key with its dots (`strata.log.level: info`), or nest it:
+        A file whose name ends with `.yaml` or `.yml` is read as YAML, and any other as JSON. It may be UTF-8 or UTF-16,
+        with or without a byte order mark. Write a key with dots (`strata.log.level: info`), or nest it:
 
         ```yaml
         strata:
@@ -95,52 +94,69 @@ package enum ConfigurationReference {
                     "peer": {"port": 7004}, "log": {"level": "info"}}}
         ```
 
-        - A list is a list of texts, or one text with commas. A number means what its digits mean as a flag: `id: 1`,
-          `http: 8080`. YAML is indented with spaces, not tabs.
-        - Refused, with the line, the key, what was found and what is expected: a value of another type or out of its
-          range, `null`, an unknown key (with the nearest known one), a key beside `strata` or outside of it, a key that
-          stands twice, an empty file, one over 1 MiB. With its aliases expanded, a file has at most 10,000 values and
-          4 MiB of text.
-        - Refused likewise: a variable that begins with `STRATA_` and is no setting. Left alone are those that
-          Kubernetes makes for services called `strata` or `strata-…` (`STRATA_SERVICE_HOST`, `STRATA_PORT=tcp://…`,
-          `STRATA_PORT_9092_TCP_ADDR`, …), and those of client commands: `STRATA_ENDPOINT`, `STRATA_TLS`,
-          `STRATA_CA_FILE`, `STRATA_CERT_FILE`, `STRATA_KEY_FILE`, `STRATA_USER`, `STRATA_PASSWORD_FILE` and
-          `STRATA_TOKEN_FILE`. So are those of the build: `STRATA_COMMIT`, `STRATA_BENCHMARKS` and `STRATA_DOCS`.
-        - A refused node says one sentence on standard error and ends with status 1, or 64 where a flag is wrong in
-          form. It has made no folder, opened no port and spoken to nobody.
+        Write a list as an array of strings, or as one string with commas. A number needs no quotes: `id: 1` and
+        `http: 8080` mean the same as `--id 1` and `--http 8080`. Indent YAML with spaces, not tabs.
+
+        ## Invalid settings
+
+        A node checks all settings, even overridden ones, before it creates a folder, opens a port or contacts a peer.
+        If one is invalid, it prints the reason on standard error and exits with status 1, or 64 for a malformed flag.
+        For an error in the file, the message has the line, the key, the value and what is expected. A node refuses:
+
+        - a value that has the wrong type, is out of range, or is `null`;
+        - an unknown key (it suggests a similar one), a repeated key, or a key outside `strata`;
+        - an empty file, a file over 1 MiB, or one whose YAML aliases expand to over 10,000 values or 4 MiB of text;
+        - a variable that begins with `STRATA_` and is not a setting.
+
+        It ignores these variables:
+
+        - those that Kubernetes sets for a service named `strata` or `strata-…`, such as `STRATA_SERVICE_HOST`,
+          `STRATA_PORT=tcp://…` and `STRATA_PORT_9092_TCP_ADDR`;
+        - those of client commands: `STRATA_ENDPOINT`, `STRATA_TLS`, `STRATA_CA_FILE`, `STRATA_CERT_FILE`,
+          `STRATA_KEY_FILE`, `STRATA_USER`, `STRATA_PASSWORD_FILE` and `STRATA_TOKEN_FILE`;
+        - those of the build: `STRATA_COMMIT`, `STRATA_BENCHMARKS` and `STRATA_DOCS`.
 
         ## Addresses
 
-        `address`, `http`, `resp` and `peer.port` say where a node listens, `advertise` where others reach it. The two
-        differ when it listens on every address of its machine (`0.0.0.0`, `[::]`) or behind a translated port.
+        `address`, `http`, `resp` and `peer.port` say where a node listens. Beyond loopback it needs
+        [TLS and credentials](Security.md), or `--insecure-listen`. `advertise` says where clients and peers connect.
+        The two differ if the node listens on all interfaces (`0.0.0.0`, `[::]`), or runs behind a translated port.
 
-        - A node listens beyond loopback only when it requires TLS and credentials, or with `--insecure-listen`.
-        - `--advertise node1.example:9092` tells that address of gRPC, and the same host with their own ports for the
-          other listeners. `--advertise node1.example` keeps all ports. `--advertise
-          node1.example:9092,peers=10.0.0.1:7004` names one listener apart; the names are `grpc`, `http`, `resp` and
-          `peers` (framed TCP between nodes).
-        - A member of a cluster that listens on every address and has no `--advertise` takes the entry of `--peers` that
-          leads to its own machine, or else the address of the interface that leads to the peers. The log says which.
-        - A node that is alone and listens on every address tells none; its clients stay with the one by which they
-          came.
-        - One list of `--peers` may serve all nodes: each leaves itself out, which it recognises by its address, its
-          advertised address or its `--id`.
-        - Names are looked up at each new connection, at most twice a second, so a peer may come back at another
-          address. While a lookup is slow or fails, the node dials the last address that the name had.
+        | `--advertise` | the node advertises |
+        |---|---|
+        | `node1.example` | this host for all listeners, each with its own port |
+        | `node1.example:9092` | this address for gRPC, and this host for the other listeners |
+        | `node1.example:9092,peers=10.0.0.1:7004` | the same, but another address for the listener `peers` |
+
+        The listeners' names are `grpc`, `http`, `resp` and `peers` (the `tcp` transport between nodes).
+
+        If a node listens on all interfaces and has no `--advertise`:
+
+        - A member of a cluster advertises the entry of `--peers` that resolves to its own machine. Without such an
+          entry, it advertises the address of the interface that routes to the peers. The log shows the choice.
+        - A single node advertises no address. Its clients keep using the address that they connected to.
+
+        All nodes can have the same `--peers`. Each skips its own entry, which it recognises by its address, its
+        advertised address or its `--id`.
+
+        A node resolves a peer's name for each new connection, at most twice a second. So a peer may come back with
+        another IP address. While a lookup is slow or fails, the node uses the name's last known address.
 
         ## History
 
-        `history` is a setting of the cluster, and the node that leads the key-value group makes the cluster follow its
-        value. So give all nodes the same one. A node without it leaves history as it is. `on` needs the `lsm` engine,
-        and takes effect once all members support feature level 6. `off` forgets the old revisions.
+        [History](../Use/Keys.md#history) is on or off for the whole cluster. The leader of the key-value group applies
+        its own `history` setting, so give all nodes the same value. A leader without the setting changes nothing. `on`
+        needs the `lsm` engine, and takes effect once all members support feature level 6. `off` discards the old
+        revisions.
 
         ## Memory and threads
 
-        The default of `memory`, and so of `store.memory`, and that of `threads` follow the process's control group
-        (version 1 or 2) and the groups above it: a container's limits, or `MemoryMax` and `CPUQuota` of a systemd unit.
-        A request in Kubernetes is no limit, so set `memory` and `threads` in a pod that has only requests, and for
-        nodes that share a machine. The log's `starting` line and `Server doctor` show the values.
-        [Size a node](Operations.md#size-a-node) says how much memory to give. `store.memory` bounds the `lsm` engine
-        only: `hashlog` keeps an index of all keys in memory.
+        The defaults of `memory`, `store.memory` and `threads` follow the limits of the process's control group (version
+        1 or 2) and its parents. Those are a container's limits, or `MemoryMax` and `CPUQuota` of a systemd unit. Set
+        `memory` and `threads` yourself if nodes share a machine, or if a Kubernetes pod has resource requests but no
+        limits. The log's `starting` line and `Server doctor` show the values.
+
+        `store.memory` limits only the `lsm` engine. [Size a node](Operations.md#size-a-node) says how much memory to
+        give with either engine.
         """
 }

@@ -6,9 +6,10 @@ package struct EtcdSettings: Hashable, Sendable {
     /// The release of etcd that the node reports. kubeadm 1.34 refuses one before 3.5.24, and the API server asks for
     /// the progress of watches only from 3.5.13 on.
     package var version: String = "3.5.24"
-    /// The entries of each list of a transaction (etcd's `--max-txn-ops`). A nested one has what its parent leaves.
+    /// The most entries in each list of a transaction (etcd's `--max-txn-ops`). A nested transaction gets the part of
+    /// the limit that its parent has not used.
     package var operationsMax: Int = 128
-    /// A request that can write (etcd's `--max-request-bytes`).
+    /// The largest request that can write (etcd's `--max-request-bytes`).
     package var writeBytesMax: Int = 1536 * 1024
 
     package init() {}
@@ -31,11 +32,11 @@ extension Setting {
     static let etcdTxnOperations: Setting = Setting(
         "etcd", "txn", "operations", kind: .number(1...16_384, unit: "operations"),
         standard: "\(EtcdSettings().operationsMax)",
-        help: "Comparisons, and operations of each branch, in a transaction of etcd's API (etcd's max-txn-ops).")
+        help: "The most comparisons, and the most operations per branch, in an etcd transaction (etcd's max-txn-ops).")
     static let etcdRequestBytes: Setting = Setting(
         "etcd", "request", "bytes", kind: .number(1024...16_777_216, unit: "bytes"),
         standard: "\(EtcdSettings().writeBytesMax)",
-        help: "Bytes of a request of etcd's API that can write (etcd's max-request-bytes).")
+        help: "The largest etcd request that can write, in bytes (etcd's max-request-bytes).")
 
     static let ofEtcd: [Setting] = [etcdVersion, etcdTxnOperations, etcdRequestBytes]
 }

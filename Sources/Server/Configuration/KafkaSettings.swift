@@ -41,23 +41,23 @@ extension Setting {
         help: "Whether a Kafka client creates a topic by using it, if it has the permission: true or false.")
     static let kafkaPartitions: Setting = Setting(
         "kafka", "partitions", kind: .number(1...10_000, unit: "partitions"), standard: "1",
-        help: "Partitions of a topic that a Kafka client creates by using it, or without a number.")
+        help: "The number of partitions of a topic that a Kafka client creates without giving a number.")
     static let kafkaSessionTimeout: Setting = Setting(
         "kafka", "session", "timeout", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"), standard: "45000",
-        help: "How long a consumer with group.protocol=consumer may be silent; the same on all nodes.")
+        help: "The session timeout of consumers with group.protocol=consumer, in milliseconds; the same on all nodes.")
     static let topicBatchBytes: Setting = Setting(
         "topic", "batch", "bytes", kind: .number(1024...32 << 20, unit: "bytes"), standard: "8388608",
-        help: "The largest batch of a topic that does not set max.message.bytes; the same on all nodes.")
+        help: "The largest batch, in bytes, of a topic that does not set max.message.bytes; the same on all nodes.")
     static let transactionTimeoutMax: Setting = Setting(
         "transaction", "timeout", "max", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"),
         standard: "900000",
-        help: "The longest timeout that a transactional producer may ask for; the same on all nodes.")
+        help: "The longest timeout that a transactional producer may ask for, in milliseconds; the same on all nodes.")
     static let groupSessionMax: Setting = Setting(
         "group", "session", "max", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"), standard: "1800000",
-        help: "The longest session that a member of a consumer group may ask for; the same on all nodes.")
+        help: "The longest session timeout that a consumer may ask for, in milliseconds; the same on all nodes.")
     static let groupRetention: Setting = Setting(
         "group", "retention", kind: .number(60_000...3_153_600_000_000, unit: "milliseconds"), standard: "604800000",
-        help: "How long a consumer group without members keeps its offsets; the same on all nodes.")
+        help: "How long a consumer group without members keeps its offsets, in milliseconds; the same on all nodes.")
 
     static let ofKafka: [Setting] = [
         kafkaProtocol, kafkaCreateTopics, kafkaPartitions, kafkaSessionTimeout, topicBatchBytes, transactionTimeoutMax,

@@ -119,7 +119,7 @@ package struct NodeOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "A file with settings, YAML when its name ends with .yaml or .yml, else JSON; flags and environment "
-                + "variables go before it. (default: the variable \(Setting.fileVariable))"))
+                + "variables override it. (default: the variable \(Setting.fileVariable))"))
     package var config: String?
 
     package init() {}

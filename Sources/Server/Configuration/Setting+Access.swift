@@ -6,11 +6,12 @@ extension Setting {
     static let authMode = Setting(
         "auth", "mode", kind: .word(AuthMode.allCases.map(\.rawValue)),
         standard: "require if TLS is required, else off",
-        help: "Whether callers need credentials: off or require. While a cluster moves to them, optional checks those "
-            + "that are given and lets a caller without any do everything.")
+        help:
+            "Whether callers need credentials: off, optional or require. Use optional only while you secure a cluster: "
+            + "it checks the credentials that are given, but a caller without any may do everything.")
     static let authBootstrapFile = Setting(
         "auth", "bootstrap", "file", kind: .text, standard: "the node makes <data>/bootstrap-token",
-        help: "File with the one-time token by which the first administrator is made.")
+        help: "The file with the one-time token that creates the first administrator.")
     package static let auditFile = Setting(
         "audit", "file", kind: .text, standard: "<data>/audit.log; none without authentication",
         help: "Where administrative changes and refused attempts are written, as JSON lines.")
@@ -34,7 +35,7 @@ extension Setting {
         help: "Bytes of requests and answers a second that this node allows one user; 0: no limit.")
     static let limitUserConnections = Setting(
         "limit", "user", "connections", kind: .number(0...10_000_000, unit: "connections"), standard: "0",
-        help: "Open connections of one user to this node; 0: no limit.")
+        help: "The most open connections of one user to this node; 0: no limit.")
 
     static let ofAccess = [
         authMode, authBootstrapFile, auditFile, limitRequests, limitClientRequests, limitUserRequests, limitBytes,

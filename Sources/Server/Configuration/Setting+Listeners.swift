@@ -13,18 +13,19 @@ extension Setting {
         help: "PEM file with the authorities that sign the certificates of nodes and users.")
     static let tlsMode = Setting(
         "tls", "mode", kind: .word(TLSMode.allCases.map(\.rawValue)), standard: "require, with a certificate",
-        help: "For moving a cluster to TLS: allow also accepts plain text and dials peers without TLS; prefer dials "
-            + "them with TLS; require speaks TLS only.")
+        help: "require accepts only TLS. While you move a cluster to TLS, allow and prefer accept plain text too; "
+            + "allow connects to peers without TLS, and prefer with TLS.")
     static let insecureListen = Setting(
         "insecure", "listen", kind: .flag, standard: "false",
-        help: "Listen beyond loopback although TLS or credentials are not required: anybody there owns the cluster.")
+        help: "Listen beyond loopback without requiring TLS and credentials. Anybody who connects controls the cluster."
+    )
     static let limitConnections = Setting(
         "limit", "connections", kind: .number(0...10_000_000, unit: "connections"),
         standard: "\(ConnectionLimits().connectionsMax)",
-        help: "Open connections of clients on all listeners together; 0: no limit.")
+        help: "The most open connections of clients on all listeners together; 0: no limit.")
     static let limitClientConnections = Setting(
         "limit", "client", "connections", kind: .number(0...10_000_000, unit: "connections"), standard: "0",
-        help: "Open connections from one IP address; 0: no limit.")
+        help: "The most open connections from one IP address; 0: no limit.")
 
     package static let ofListeners = [
         tlsCertificate, tlsKey, tlsAuthority, tlsMode, insecureListen, limitConnections, limitClientConnections,

@@ -23,7 +23,7 @@ package struct Setting: Hashable, Sendable {
         /// See ``Advertised``.
         case advertised
         case flag
-        /// One of these.
+        /// One of the given words.
         case word([String])
         case number(ClosedRange<UInt64>, unit: String)
         case faults
@@ -68,15 +68,17 @@ package struct Setting: Hashable, Sendable {
     static let buildVariables: [String] = ["STRATA_COMMIT", "STRATA_BENCHMARKS", "STRATA_DOCS"]
 
     package static let id = Setting(
-        "id", kind: .name, standard: "stored, or made up", help: "The node's name, which is stored in its data folder.")
+        "id", kind: .name, standard: "stored, or made up",
+        help: "The node's name. Without it, the node uses the name in its certificate or data folder, or generates one."
+    )
     package static let address = Setting(
         "address", kind: .address, standard: "127.0.0.1:9092",
         help: "Where gRPC and Kafka's protocol listen, for clients and peers: host:port, or :port for loopback.")
     static let advertise = Setting(
         "advertise", kind: .advertised, standard: "the address",
         help:
-            "Where peers and clients reach this node when that is not where it listens: host:port of gRPC, or a host; "
-            + "for the other listeners add http=, resp= or peers=host:port.")
+            "The address that peers and clients connect to, if it differs from --address: a host, or the host:port "
+            + "of gRPC. For the other listeners, add http=, resp= or peers=host:port.")
     package static let port = Setting(
         "port", kind: .number(0...65_535, unit: "port"), standard: "9092", help: "Short for --address 127.0.0.1:<port>."
     )
@@ -88,14 +90,15 @@ package struct Setting: Hashable, Sendable {
         help: "Where RESP (the Redis protocol) listens: host:port or :port.")
     package static let peers = Setting(
         "peers", kind: .peers, standard: "none: a cluster of one",
-        help: "gRPC addresses of the other nodes, separated by commas; id=host:port pins that node's address."
+        help: "gRPC addresses of the other nodes, separated by commas. id=host:port overrides the address that the "
+            + "node with this id advertises."
     )
     package static let peerPort = Setting(
         "peer", "port", kind: .number(0...65_535, unit: "port"), standard: "0: any free one",
-        help: "The port for framed TCP from peers, which learn it in the handshake.")
+        help: "The port of the tcp transport between nodes. Peers learn it when they connect.")
     package static let join = Setting(
         "join", kind: .flag, standard: "false",
-        help: "Wait to be added to the cluster that --peers belong to, instead of forming one with them.")
+        help: "Wait to be added to the existing cluster of --peers, instead of forming a new cluster with them.")
     package static let transport = Setting(
         "transport", kind: .words(PeerTransportKind.self), standard: "tcp",
         help: "The transport between nodes: tcp (framed, faster) or grpc.")
@@ -126,14 +129,16 @@ package struct Setting: Hashable, Sendable {
     static let threads = Setting(
         "threads", kind: .number(1...1024, unit: "threads"),
         standard: "one less than the processors that it may use; all for HTTP, and with peers over gRPC",
-        help: "Threads in each group of event loops: for gRPC and Kafka, for peers, and for RESP and HTTP.")
+        help: "Threads in each group of event loops: for gRPC and Kafka, for peers, and for RESP and HTTP. The default "
+            + "leaves one processor free, except for HTTP and on a node with peers and --transport grpc.")
     static let loopSync: Setting = Setting(
         "loop", "sync", kind: .word(["on", "off"]), standard: "on",
-        help: "Whether the event loops of RESP on a single node write and sync the log themselves while that "
-            + "is fast: on (faster) or off (a stalled disk never delays RESP's reads).")
+        help: "Whether, on a single node, RESP's event loops write and sync the log themselves while the disk is fast. "
+            + "on is faster; with off, a stalled disk never delays RESP's reads.")
     package static let leases = Setting(
         "leases", kind: .words(LeaseMode.self), standard: "off",
-        help: "Leases for reads with consistency=lease: off or on; the same on all nodes.")
+        help: "Whether a leader answers reads with consistency=lease without asking its followers: off or on; the same "
+            + "on all nodes.")
     static let stallLimit = Setting(
         "stall", "limit", kind: .number(50...60_000, unit: "milliseconds"), standard: "500", isReloadable: true,
         help:
@@ -143,8 +148,8 @@ package struct Setting: Hashable, Sendable {
         help: "Milliseconds between two heartbeats of a leader; the same on all nodes.")
     static let electionTimeout = Setting(
         "election", "timeout", kind: .number(50...60_000, unit: "milliseconds"), standard: "150",
-        help: "Milliseconds without a leader before another is elected, at least 3 heartbeats; the same on all nodes. "
-            + "Grows automatically on slow networks.")
+        help: "Milliseconds without contact with the leader before an election starts: at least 3 heartbeat intervals, "
+            + "and the same on all nodes. The node raises it on a slow network.")
     static let logRetained = Setting(
         "log", "retained", kind: .number(1...UInt64(Int64.max), unit: "bytes"), standard: "268435456",
         help: "Bytes of the key-value group's log that are kept for lagging nodes.")
@@ -158,11 +163,11 @@ package struct Setting: Hashable, Sendable {
         help: "Bytes a second at which the node reads its files to find damage early; 0 turns that off.")
     package static let featureLevel = Setting(
         "feature", "level", kind: .number(1...UInt64(Int64.max), unit: "level"), standard: "the newest it knows",
-        help: "How far this node lets the cluster's feature level rise; keep the old one while you may want to go back "
-            + "to the earlier version.")
+        help: "The highest feature level that this node lets the cluster reach. During an upgrade, keep the old level "
+            + "for as long as you may want to go back to the earlier version.")
     package static let fault = Setting(
         "fault", kind: .faults, standard: "none",
-        help: "For experiments: disk faults to inject, such as power-loss (kill -9 forgets what was not synced).")
+        help: "For experiments: disk faults to inject, such as power-loss (kill -9 then loses unsynced writes).")
     package static let data = Setting(
         "data", kind: .text, standard: "data, or data/<id>", help: "The data folder.")
     package static let logLevel = Setting(
@@ -176,11 +181,11 @@ package struct Setting: Hashable, Sendable {
         help: "Where spans of requests are written, as lines of OTLP JSON.")
     package static let traceSampling = Setting(
         "trace", "sampling", kind: .number(0...UInt64(Int64.max), unit: "requests"), standard: "1000",
-        help: "Traces one in this many requests that have no traceparent; 0: none.")
+        help: "Of the requests without a traceparent header, trace one in this many; 0: none.")
 
     package static let rack = Setting(
         "rack", kind: .name, standard: "none",
-        help: "The node's failure domain, such as a rack or a zone: replicas of a partition go to different ones.")
+        help: "The node's failure domain, such as a rack or a zone: a partition's replicas go to different domains.")
 
     package static let all: [Setting] =
         [
@@ -206,15 +211,15 @@ extension Setting {
     /// What a value must be, in words.
     var expectation: String {
         switch kind {
-        case .text: "a text that is not empty"
+        case .text: "a string that is not empty"
         case .name: "1 to 64 letters, digits, '.', '_' or '-'"
         case .address: "an address: host:port, or :port for loopback"
         case .peers:
-            "addresses of other nodes, each host:port or id=host:port: a list of texts, or one text with commas"
+            "addresses of other nodes, each host:port or id=host:port: a list of strings, or one string with commas"
         case .advertised:
             "host:port or a host, and <listener>=host:port for "
                 + Advertised.Listener.allCases.map(\.rawValue).joined(separator: ", ")
-                + ": a list of texts, or one text with commas"
+                + ": a list of strings, or one string with commas"
         case .flag: "true or false"
         case .version: "a version such as 3.5.24"
         case .word(let words): "one of " + words.joined(separator: ", ")
@@ -222,11 +227,11 @@ extension Setting {
             "a whole number from \(range.lowerBound) to \(range.upperBound)" + (unit == "port" ? "" : " (\(unit))")
         case .faults:
             "some of " + DiskFault.Kind.allCases.map(\.rawValue).joined(separator: ", ")
-                + ", those that count also with =<number>: a list of texts, or one text with commas"
+                + ", some with an optional =<number>: a list of strings, or one string with commas"
         }
     }
 
-    /// What is wrong with a value in its plain form, as one sentence that begins with the value; nil when it is usable.
+    /// Returns the error message for a value in its plain form; nil if the value is usable.
     package func problem(with text: String) -> String? {
         isUsable(text) ? nil : "\(TypedValue.quoted(text)) is not usable as \(flag); \(expectation) is expected"
     }
@@ -245,7 +250,7 @@ extension Setting {
         return text
     }
 
-    /// The sentence that refuses a value which ``parse(_:)`` has not accepted.
+    /// The error message for a value that ``parse(_:)`` has refused.
     func refusal(of typed: String, because error: InputError) -> String {
         "\(TypedValue.quoted(typed)) is not usable as \(flag); \(error)"
     }
@@ -300,7 +305,7 @@ extension Setting {
         return parts.count == 1 || isName(String(parts[0]))
     }
 
-    /// Clients parse it as a semantic version, whose numbers have no sign and no leading zero.
+    /// Clients parse the version as a semantic version, whose numbers have no sign and no leading zero.
     private static func isVersion(_ text: String) -> Bool {
         let parts = text.split(separator: ".", omittingEmptySubsequences: false)
         return parts.count == 3 && parts.allSatisfy { part in UInt16(part).map { String($0) } == String(part) }
