@@ -23,7 +23,7 @@ package final class Console: Service {
     /// The maximum number of running listings of records. One more gets 503.
     static let recordListingsMax: Int = 4
 
-    /// The routes' way to the node. `gate` is for the samples, which belong to no caller.
+    /// Routes reach the node through this access check. The samples belong to no caller, so they use `gate` directly.
     let admission: ServiceAdmission<ServiceGate>
     private let gate: ServiceGate
     let reports: ReportFolder?
@@ -106,7 +106,7 @@ package final class Console: Service {
     {
         defer { recordListings.subtract(1, ordering: .relaxed) }
         guard recordListings.add(1, ordering: .relaxed).newValue <= Self.recordListingsMax else {
-            throw RequestError.tooManyReads
+            throw RequestError.unavailable("too many listings of records are running on this node; slow down")
         }
         var listing = RecordListing(skipped: max(0, partitions.count - RecordListing.partitionsMax))
         await withTaskGroup(of: (UInt32, [RecordPreview]?, problem: String?).self) { [gate] group in

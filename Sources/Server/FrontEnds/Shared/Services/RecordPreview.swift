@@ -81,7 +81,9 @@ package struct RecordPreview: Hashable, Sendable {
         of topic: String, partition: UInt32, in broker: any BrokerService, within milliseconds: Int64
     ) async throws -> [RecordPreview] {
         defer { reads.subtract(1, ordering: .relaxed) }
-        guard reads.add(1, ordering: .relaxed).newValue <= readsMax else { throw RequestError.tooManyReads }
+        guard reads.add(1, ordering: .relaxed).newValue <= readsMax else {
+            throw RequestError.unavailable("too many previews of records are running on this node; slow down")
+        }
         let deadline: ContinuousClock.Instant = .now + .milliseconds(milliseconds)
         let offsets = try await PendingRequests.shared.run(.read, within: milliseconds) {
             broker.offsets(topic: topic, partition: partition, from: .any, completion: $0)
