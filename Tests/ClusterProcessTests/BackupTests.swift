@@ -145,7 +145,7 @@ extension ProcessTests {
             let again = try Program.shell("Server backup b --endpoint :\(node.grpc)", folder: folder.path)
             #expect(again.status == 1 && again.errors.contains("is not empty"), "\(again.errors)")
             for (damage, message) in [
-                ("rm b/backup.json", "holds no whole backup"),
+                ("rm b/backup.json", "holds no complete backup"),
                 ("f=$(ls b/keyvalue/* | head -1); truncate -s -1 $f", "bytes, not"),
                 ("f=$(ls b/keyvalue/* | head -1); printf x | dd of=$f bs=1 seek=3 conv=notrunc 2>/dev/null", "altered"),
                 ("sed -i 's/keyvalue/keyvaluf/' b/backup.json", "was altered"),

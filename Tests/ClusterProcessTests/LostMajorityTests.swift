@@ -71,7 +71,7 @@ extension ProcessTests {
             let listing = "find node1 -printf '%p %s %T@\\n' | sort; find node1 -type f -exec cksum {} + | sort"
             let before = try run(listing).output
             let preview = try run("Server recover --data node1")
-            #expect(preview.status == 1 && preview.errors.contains("nothing was changed: this"), "\(preview)")
+            #expect(preview.status == 1 && preview.errors.contains("nothing was changed: recovery"), "\(preview)")
             #expect(try run(listing).output == before && before.contains("node1/node/LOCK"))
             #expect(preview.output.contains("\nkeyvalue ") && !preview.output.contains("DAMAGED"), "\(preview)")
             let lost = names(after: "LOST: ", in: preview.output, with: "no replica here")

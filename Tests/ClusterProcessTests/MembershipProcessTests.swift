@@ -101,7 +101,7 @@ extension ProcessTests {
                 let written = writer.stop()
                 #expect(stopped.status == 0, "\(stopped.errors)")
                 for number in written.acknowledged { #expect(try others[number % 2].get("w\(number)") == "v\(number)") }
-                if stopped.errors.contains("leads nothing any more") {
+                if stopped.errors.contains("the node has handed over all its leaderships") {
                     #expect(written.failed == 0, "writes at the other nodes wait for the new leader, none fails")
                     break
                 }

@@ -117,7 +117,7 @@ extension ProcessTests {
             // What an interrupted restore has left keeps a node from starting, but not the next restore.
             try run("mkdir -p here/.restoring/node")
             let early = try Program.shell("Server --data here --port 0 --http :0 --resp :0", folder: folder.path)
-            #expect(early.status == 1 && early.errors.contains("restore has not finished"), "\(early.errors)")
+            #expect(early.status == 1 && early.errors.contains("etcd import has not finished"), "\(early.errors)")
             try run("cd here && Server restore ../volume --data . && test -f node/node.json && test ! -e .restoring")
             let new = try restore("volume").node
             #expect(try run(identities) == before)

@@ -44,7 +44,9 @@ struct TimeBounds {
         let writer = NumberedWriter(cluster.nodes.filter { $0 !== leader })
         let stopped = try leader.stop()
         #expect(writer.stop().failed == 0)
-        #expect(stopped?.errors.contains("leads nothing any more") == true, "\(stopped?.errors ?? "")")
+        #expect(
+            stopped?.errors.contains("the node has handed over all its leaderships") == true, "\(stopped?.errors ?? "")"
+        )
     }
 
     @Test(arguments: [1, 3]) func aNodeWhoseDiskIsFullEndsAtOnce(size: Int) throws {

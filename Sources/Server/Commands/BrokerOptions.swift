@@ -12,8 +12,8 @@ struct BrokerOptions: ParsableArguments {
     @Option(
         name: [.long, .customLong("broker")], parsing: .singleValue,
         help: """
-            Any address of any node: host:port, or :port for loopback. Several: repeat it, or write commas. \
-            STRATA_ENDPOINT sets the default.
+            Any address of any node: host:port, or :port for loopback. For several, repeat the option or separate them \
+            with commas. STRATA_ENDPOINT sets the default.
             """)
     var endpoint: [String] = [Endpoints.standard("127.0.0.1:9092")]
     @OptionGroup(title: "Security") var security: SecurityOptions
@@ -22,12 +22,12 @@ struct BrokerOptions: ParsableArguments {
     /// an unknown host name.
     static let closing = Duration.seconds(1)
 
-    /// Returns gRPC addresses for the typed ones, and how long the lookup of a name took.
+    /// Returns the gRPC addresses for the addresses that the user gave, and how long the lookup of a name took.
     private static func reach(
         _ typed: [ListenAddress], _ options: ClientOptions
     ) async throws(CommandError) -> (addresses: [ListenAddress], lookupTime: Duration) {
         let lookupTime = try await EndpointProbe.check(typed, tls: options.tls)
-        // With TLS, the check has not seen the protocol.
+        // With TLS, the probe can't tell whether the listener speaks gRPC.
         if let lookupTime, options.tls == nil { return (typed, lookupTime) }
         let found = try await NodeListener.grpcAddresses(behind: typed, options: options)
         if found == nil, let lookupTime { return (typed, lookupTime) }
@@ -91,10 +91,10 @@ extension CommandError {
         case .unavailable: self = .notServed(by: endpoints, "\(error)")
         case .unknown:
             let doubt = error.description.hasSuffix("carried out") ? "" : "; the request may have been carried out"
-            self = .failed("\(error)\(doubt), so look before you repeat it")
+            self = .failed("\(error)\(doubt), so check before you repeat it")
         case .unauthenticated: self = .failed("\(error); \(SecurityOptions.credentialsAdvice)")
         case .corruptBatch:
-            let next = error.nextOffset.map { "; read on with --offset \($0)" } ?? ""
+            let next = error.nextOffset.map { "; continue with --offset \($0)" } ?? ""
             self = .failed(error.description + next)
         case .invalid, .unknownTopic, .topicExists, .offsetOutOfRange, .sessionExpired, .unknownGroup, .groupInUse,
             .storage, .closed, .permissionDenied, .tlsRefused:

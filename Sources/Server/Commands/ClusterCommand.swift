@@ -1,5 +1,4 @@
-// `Server cluster`: who the members are, and how they change. Talks to any node over HTTP and prints a table or one
-// line.
+// `Server cluster`: shows and changes the members. It calls any node over HTTP, and prints a table or one line.
 package import ArgumentParser
 import Base
 import CommandOptions
@@ -17,8 +16,8 @@ package struct ClusterCommand: AsyncParsableCommand {
     struct Options: ParsableArguments {
         @Option(
             help: """
-                Any address of any node: host:port, or :port for loopback. Several: write commas. STRATA_ENDPOINT \
-                sets the default.
+                Any address of any node: host:port, or :port for loopback. Separate several with commas. \
+                STRATA_ENDPOINT sets the default.
                 """)
         var endpoint: String = Endpoints.standard("127.0.0.1:8080")
         @OptionGroup(title: "Security") var security: SecurityOptions
@@ -37,11 +36,11 @@ package struct ClusterCommand: AsyncParsableCommand {
 
     struct Status: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prints the members: who is up, how far behind, and the groups that each leads and votes in.",
+            abstract: "Prints each member with its state, its lag, and how many groups it leads and votes in.",
             discussion: """
-                BEHIND counts the committed entries that a member lacks. Without a majority it compares only the \
-                members that answer, and ends with +. A member is silent when the node that was asked hears nothing \
-                of it.
+                BEHIND counts the committed entries that a member lacks. If no majority answers, only the members that \
+                answer are compared, and the number has a + because the real lag may be larger. A member is silent if \
+                the node that you asked gets no messages from it.
                 """)
         @OptionGroup var options: Options
 
@@ -51,7 +50,7 @@ package struct ClusterCommand: AsyncParsableCommand {
             let minority = Self.minorityMessage(of: cluster)
             let andMore = minority == nil ? "" : "+"
             StandardOutput.write(
-                "cluster \(cluster.cluster), members declared by entry \(cluster.version)"
+                "cluster \(cluster.cluster), membership version \(cluster.version)"
                     + (cluster.featureLevel.map { ", feature level \($0)" } ?? ""))
             var table = TextTable(
                 ["MEMBER", "ADDRESS", "ROLE", "STATE", "VERSION", "BEHIND", "LEADS", "VOTES", "LEARNS"],
@@ -82,8 +81,8 @@ package struct ClusterCommand: AsyncParsableCommand {
             let voters = cluster.members.filter { $0.role == "voter" }
             let count = voters.count { $0.version != nil }
             guard count <= voters.count / 2 else { return nil }
-            return "no majority answers, only \(count) of \(voters.count) voters: BEHIND compares the members that "
-                + "answer, and each may lack more"
+            return "no majority answers, only \(count) of \(voters.count) voters: BEHIND compares only the members "
+                + "that answer, so the real lag may be larger"
         }
     }
 
@@ -98,13 +97,14 @@ package struct ClusterCommand: AsyncParsableCommand {
 
         func run() async throws {
             _ = try await options.change("POST", "/cluster/members", MemberRequest(name: name, role: role))
-            StandardOutput.write("\(name) is declared a \(role); it catches up in the background")
+            StandardOutput.write("\(name) is being added as a \(role); it catches up in the background")
         }
     }
 
     struct Remove: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Removes a member, dead or alive; a live one hands over, ends and must not come back as it is.")
+            abstract: "Removes a member, running or not. A running member hands over its groups and exits.",
+            discussion: "The member's data folder can't be used again.")
         @OptionGroup var options: Options
         @Argument(help: "The member's name.")
         var name: String
@@ -114,7 +114,7 @@ package struct ClusterCommand: AsyncParsableCommand {
         func run() async throws {
             let answer = try await options.change(
                 "DELETE", "/cluster/members/\(name)", query: force ? "force=true" : "")
-            StandardOutput.write("\(name) is declared removed; its groups let it go in the background")
+            StandardOutput.write("\(name) is being removed; its Raft groups drop it in the background")
             if let warning = answer.warning { StandardOutput.write(warning) }
         }
     }
@@ -127,7 +127,7 @@ package struct ClusterCommand: AsyncParsableCommand {
 
         func run() async throws {
             _ = try await options.change("POST", "/cluster/members", MemberRequest(name: name, role: "voter"))
-            StandardOutput.write("\(name) is declared a voter")
+            StandardOutput.write("\(name) is being promoted to voter")
         }
     }
 
@@ -139,14 +139,14 @@ package struct ClusterCommand: AsyncParsableCommand {
 
         func run() async throws {
             _ = try await options.change("POST", "/cluster/members", MemberRequest(name: name, role: "learner"))
-            StandardOutput.write("\(name) is declared a learner")
+            StandardOutput.write("\(name) is being demoted to learner")
         }
     }
 
     struct Transfer: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Sends leadership to a member.")
+        static let configuration = CommandConfiguration(abstract: "Transfers the leadership of groups to a member.")
         @OptionGroup var options: Options
-        @Argument(help: "The member that is to lead.")
+        @Argument(help: "The new leader.")
         var to: String
         @Option(help: "controller, keyvalue or partition-<number>; all groups when not given.")
         var group: String?
@@ -157,7 +157,7 @@ package struct ClusterCommand: AsyncParsableCommand {
             let count = answer.transfers ?? 0
             StandardOutput.write(
                 count == 0
-                    ? "\(to) leads that already"
+                    ? "\(to) is already the leader"
                     : "\(count) transfer\(count == 1 ? "" : "s") to \(to) under way; see "
                         + "\(ProgramName.server) cluster status")
         }

@@ -16,7 +16,7 @@ package struct ConfigCommand: AsyncParsableCommand {
 
     struct Show: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prints what a node would run with when it is started with the same options, and why.")
+            abstract: "Prints the value and the source of each setting, as a node with the same options would have it.")
         @OptionGroup var node: NodeOptions
 
         func run() async throws {
@@ -42,14 +42,14 @@ package struct ConfigCommand: AsyncParsableCommand {
 
     struct Check: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Checks a configuration file; ends with status 1 and one sentence when a node would refuse it.")
+            abstract: "Checks a configuration file. If a node would refuse it, prints why and exits with status 1.")
         @Argument(help: "The file, as for --config.")
         var file: String
 
         func run() async throws {
             let values = try SettingValues(file: file)
             try Self.check(EffectiveSettings([values]).configuration())
-            StandardOutput.write("\(file) is right: \(values.texts.count) of \(Setting.all.count) settings are given")
+            StandardOutput.write("\(file) is valid: \(values.texts.count) of \(Setting.all.count) settings are given")
         }
 
         /// Makes the checks of a starting node. A port may be in use, because the node may be running.

@@ -50,7 +50,7 @@ extension ConsumeCommand {
         } catch is NobodyReads {}
     }
 
-    /// Says on standard error why nothing comes, when an outage begins or grows.
+    /// Prints on standard error why no records arrive, when an outage begins or grows.
     private static func warn(of consumer: Consumer) async {
         var (seconds, count) = (0, 0)
         while (try? await Task.sleep(for: .seconds(1))) != nil {

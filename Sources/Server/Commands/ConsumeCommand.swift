@@ -12,8 +12,8 @@ package struct ConsumeCommand: AsyncParsableCommand {
         discussion: """
             Without --from-beginning, --offset or --timestamp it begins after the last message. Messages of one \
             partition come in order; those of several partitions are mixed. A group that has read the topic before \
-            goes on where it was. Messages of transactions come once they are committed; an open transaction holds \
-            back those behind it.
+            continues at its committed offsets. The messages of a transaction come once it is committed. An open \
+            transaction delays all later messages of its partitions.
             """)
 
     /// How long a partition may be without a leader. An election can take longer than one request may.
@@ -39,8 +39,8 @@ package struct ConsumeCommand: AsyncParsableCommand {
 
     @Option(
         help: """
-            Share the topic with all others that give this name: each partition has one reader at a time, who begins \
-            where the group was.
+            Read as a member of this consumer group. Each partition has one reader at a time, which begins at the \
+            group's committed offset.
             """)
     var group: String?
 
@@ -57,10 +57,11 @@ package struct ConsumeCommand: AsyncParsableCommand {
     var maxMessages: UInt64?
 
     @Option(
-        help: "How a message is printed: text (its value as it is), hex, or json with everything that is known of it.")
+        help: "How a message is printed: text (its value as it is), hex, or json with all its fields.")
     var format: RecordFormat = .text
 
-    @Option(parsing: .unconditional, help: "Print each message as KEY, this text, VALUE. \\t stands for a tab.")
+    @Option(
+        parsing: .unconditional, help: "Print the key too, with this separator before the value. \\t stands for a tab.")
     var keySeparator: String?
 
     @Option(
@@ -77,7 +78,7 @@ package struct ConsumeCommand: AsyncParsableCommand {
             throw ValidationError("Give one of --from-beginning, --offset and --timestamp.")
         }
         guard group == nil || partition.isEmpty && offset == nil && !exitAtEnd else {
-            throw ValidationError("--group decides which partitions are read and from where: leave out the others.")
+            throw ValidationError("--group decides what is read: leave out --partition, --offset and --exit-at-end.")
         }
         guard !follow || !exitAtEnd else { throw ValidationError("Give --follow or --exit-at-end, not both.") }
         guard format != .json || keySeparator == nil && nullMarker == nil else {

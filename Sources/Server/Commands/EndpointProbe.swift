@@ -11,7 +11,7 @@ enum EndpointProbe {
     /// How long to wait for a listener. A script may have started the server just before this command.
     private static let timeout = Duration.milliseconds(600)
     private static let pause = Duration.milliseconds(50)
-    static let notGRPC: String = "what answers there does not speak gRPC"
+    static let notGRPC: String = "the server there does not speak gRPC"
 
     /// Returns as soon as an address accepts a connection. Without `tls`, it must also answer in HTTP/2 or stay silent,
     /// as a busy server may.

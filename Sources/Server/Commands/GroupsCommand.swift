@@ -61,7 +61,7 @@ package struct GroupsCommand: AsyncParsableCommand {
     struct Describe: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract:
-                "Prints the partitions of a group: what it has committed, how far it is behind, and who reads them.")
+                "Prints each partition of a group with its committed offset, its lag, and the member that reads it.")
         @Argument(help: "The group.")
         var group: String
         @OptionGroup var broker: BrokerOptions
@@ -100,7 +100,7 @@ package struct GroupsCommand: AsyncParsableCommand {
 
     struct ResetOffsets: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "reset-offsets", abstract: "Moves the offsets of a group without members.")
+            commandName: "reset-offsets", abstract: "Sets the committed offsets of a group that has no members.")
         @Argument(help: "The group.")
         var group: String
         @Option(help: "The topic.")
@@ -110,7 +110,7 @@ package struct GroupsCommand: AsyncParsableCommand {
         var partition: [PartitionArgument] = []
         @Option(
             parsing: .unconditional,
-            help: "Where to resume: earliest, latest, an offset, or a time as 2026-01-31T12:00:00Z.",
+            help: "Where to resume: earliest, latest, an offset, or a time such as 2026-01-31T12:00:00Z.",
             transform: TimestampArgument.plainPosition)
         var to: String
         @Flag(help: "Only print what would change.")
@@ -119,7 +119,7 @@ package struct GroupsCommand: AsyncParsableCommand {
 
         func validate() throws {
             guard to == "earliest" || to == "latest" || UInt64(to) != nil || time != nil else {
-                throw ValidationError("--to is earliest, latest, an offset, or a time as 2026-01-31T12:00:00Z.")
+                throw ValidationError("--to is earliest, latest, an offset, or a time such as 2026-01-31T12:00:00Z.")
             }
         }
 
@@ -145,7 +145,9 @@ package struct GroupsCommand: AsyncParsableCommand {
                 if !dryRun { try await client.resetOffsets(of: group, to: offsets) }
                 for offset in offsets {
                     StandardOutput.write(
-                        "\(offset.topic)-\(offset.partition)  \(dryRun ? "would go" : "goes") on at \(offset.offset)")
+                        "\(offset.topic)-\(offset.partition)  \(dryRun ? "would resume" : "resumes") "
+                            + "at \(offset.offset)"
+                    )
                 }
             }
         }
@@ -182,7 +184,8 @@ package struct GroupsCommand: AsyncParsableCommand {
     }
 
     struct Delete: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Deletes a group without members, and its offsets.")
+        static let configuration = CommandConfiguration(
+            abstract: "Deletes a group that has no members, and its offsets.")
         @Argument(help: "The group.")
         var group: String
         @OptionGroup var broker: BrokerOptions
@@ -204,7 +207,7 @@ private func cell(_ number: UInt64?) -> String { number.map { "\($0)" } ?? "unkn
 private struct GroupTopics {
     private var partitions: [String: [PartitionInfo]] = [:]
 
-    /// Asks for all topics at once, because each question can wait for a leader until its time is up.
+    /// Asks for all topics at once, because each request can wait for a leader until it times out.
     init(of groups: [GroupDetails], _ client: StrataClient) async throws {
         let names = Set(groups.flatMap(Self.names))
         guard !names.isEmpty else { return }

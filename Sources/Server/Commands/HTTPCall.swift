@@ -13,12 +13,12 @@ struct HTTPCall {
     static let connectTimeout = TimeAmount.seconds(3)
     /// A change may have to wait for a leader.
     static let answerTimeout = TimeAmount.seconds(10)
-    /// The longest value fits, also if JSON has escaped each of its bytes.
+    /// The largest answer. The longest value fits, even if JSON has escaped each of its bytes.
     static let answerBytesMax = 128 * 1024 * 1024
 
     let address: ListenAddress
     private let options: ClientOptions
-    /// Whether the request goes on to an HTTP listener if `address` is a node's gRPC or RESP listener.
+    /// Whether the request is sent again to an HTTP listener if `address` is a node's gRPC or RESP listener.
     private let mayRedirect: Bool
 
     init(address: ListenAddress, options: ClientOptions, mayRedirect: Bool = true) {
@@ -34,13 +34,13 @@ struct HTTPCall {
         var query: String = ""
         var headers: HTTPHeaders = [:]
         var body: ByteBuffer?
-        /// Whether it changes nothing, although its method is not GET.
+        /// Whether the request is a read, although its method is not GET.
         var isRead: Bool = false
         /// The longest silence within the answer.
         var readTimeout: TimeAmount = HTTPCall.answerTimeout
     }
 
-    /// - Throws: `CommandError` with the server's own sentence when it refuses.
+    /// - Throws: `CommandError` with the server's own message when it refuses.
     @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func send<Answer: Decodable & Sendable>(
         _ method: String, _ path: String, query: String = "", body: Data?
@@ -82,12 +82,12 @@ struct HTTPCall {
                 throw CommandError.needsTLS(address)
             }
             if error is HTTPParserError || error is Misdirected {
-                throw CommandError.failed("what answers at \(address) is not a node's HTTP listener")
+                throw CommandError.failed("the server at \(address) is not a node's HTTP listener")
             }
             let isUnsent = error is NIOConnectionError || error as? HTTPClientError == .connectTimeout
             let doubt =
                 method == "GET" || request.isRead || isUnsent
-                ? "" : "the change may have been made, so look before you repeat it; "
+                ? "" : "the change may have been made, so check before you repeat it; "
             throw CommandError.failed(
                 "no answer from \(address) (\(EndpointProbe.reason(error, at: address))); \(doubt)"
                     + "check that a node's --http is there, or give another with --endpoint")

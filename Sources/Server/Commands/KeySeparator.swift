@@ -4,7 +4,7 @@ import UserInput
 /// A separator, and whether any message had it.
 struct KeySeparator {
     private let text: String
-    /// The first form that a message contains separates it.
+    /// The byte sequences that the separator can mean. A message is split at the first of them that it contains.
     private let forms: [[UInt8]]
     private var wasSought: Bool = false
     private var wasFound: Bool = false

@@ -1,5 +1,5 @@
 // Finds the listener that a command needs from the address of another listener. The probes carry no credentials. The
-// questions that follow them do, and keep the rule for credentials: no plain text beyond loopback.
+// requests that follow them do, but never in plain text beyond loopback.
 //
 // Behind a tunnel or a mapped port, an advertised address may lead to another cluster. So it is used only if the same
 // cluster answers there.
@@ -119,12 +119,12 @@ struct NodeListener: Sendable {
     }
 
     private static func otherCluster(at address: ListenAddress) -> CommandError {
-        .failed("it names \(address), where another cluster answers")
+        .failed("it advertises \(address), where another cluster answers")
     }
 
     private func failure(toFind wanted: Kind, _ error: any Error) -> CommandError {
         .failed(
-            "\(address) speaks \(kind.rawValue) and does not tell a node's \(wanted.rawValue) address (\(error)); "
+            "\(address) speaks \(kind.rawValue) and does not report a usable \(wanted.rawValue) address (\(error)); "
                 + "give that address with --endpoint")
     }
 
@@ -173,7 +173,7 @@ struct NodeListener: Sendable {
         func field(_ name: String) -> String {
             String(lines.first { $0.hasPrefix(name + ":") }?.dropFirst(name.count + 1) ?? "")
         }
-        guard !field("leader_address").isEmpty else { throw CommandError.failed("it names no leader") }
+        guard !field("leader_address").isEmpty else { throw CommandError.failed("it knows no leader") }
         return (field("cluster_id"), [field("leader_address")])
     }
 
@@ -202,12 +202,12 @@ struct NodeListener: Sendable {
         String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline)
     }
 
-    /// A single node that listens on all interfaces doesn't know its host. It is the host that was asked.
+    /// A single node that listens on all interfaces doesn't know its host. Uses the host that was asked instead.
     private static func dialable(_ text: String, toldBy asked: ListenAddress) throws -> ListenAddress {
         let told = try ListenAddress(parsing: text)
         guard told.isDialable else { return ListenAddress(host: asked.host, port: told.port) }
         guard asked.isLoopback || !told.isLoopback else {
-            throw CommandError.failed("it names \(told), which only its own machine can reach")
+            throw CommandError.failed("it advertises \(told), which only its own machine can reach")
         }
         return told
     }

@@ -11,7 +11,7 @@ import UserInput
 /// Appends messages to a topic.
 package struct ProduceCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "produce", abstract: "Appends messages to a topic and prints where they landed.",
+        commandName: "produce", abstract: "Appends messages to a topic and prints their partitions and offsets.",
         discussion: """
             Without --message and --file, each line of standard input is a message. An unknown topic is created with \
             one partition. Each message is stored once, even when it has to be sent again.
@@ -22,7 +22,7 @@ package struct ProduceCommand: AsyncParsableCommand {
 
     @Option(
         parsing: .unconditional,
-        help: "The partition of all messages, whatever their keys; -1, as without it, leaves that to the partitioner.")
+        help: "The partition for all messages, whatever their keys. By default, or with -1, --partitioner chooses.")
     var partition: PartitionArgument?
 
     @Option(parsing: .unconditionalSingleValue, help: "A message; repeat the option for more.")
@@ -41,7 +41,7 @@ package struct ProduceCommand: AsyncParsableCommand {
 
     @Option(
         parsing: .unconditional,
-        help: "Each message is KEY, this text, VALUE; one without the text has no key. \\t stands for a tab.")
+        help: "Split each message into key and value at this text. A message without it has no key. \\t is a tab.")
     var keySeparator: String?
 
     @Option(
@@ -59,13 +59,14 @@ package struct ProduceCommand: AsyncParsableCommand {
     @Option(help: "How batches are compressed: none, gzip, snappy, lz4 or zstd.")
     var compression = CompressionArgument(.none)
 
-    @Option(help: "What to wait for: none, leader or quorum.")
+    @Option(help: "The acknowledgement to wait for: none, leader or quorum.")
     var acks: AcksArgument = .quorum
 
-    @Flag(help: "Keep the bytes of the lines: a byte order mark, UTF-16, and a carriage return at the end.")
+    @Flag(
+        help: "Send lines byte for byte: keep a byte order mark and a final carriage return, and don't convert UTF-16.")
     var raw: Bool = false
 
-    @Flag(help: "Don't print where messages landed.")
+    @Flag(help: "Don't print the partitions and offsets.")
     var quiet = false
 
     @OptionGroup var broker: BrokerOptions

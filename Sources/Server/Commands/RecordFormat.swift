@@ -95,7 +95,7 @@ struct TimestampArgument: ExpressibleByArgument, Hashable {
         } else if time >= 100_000_000_000_000 {
             warning =
                 "\(ProgramName.server): warning: \(time) milliseconds is thousands of years "
-                + "ahead; is the unit a smaller one?"
+                + "ahead; are these microseconds or nanoseconds?"
         }
     }
 

@@ -51,7 +51,7 @@ extension TopicsCommand {
     struct SettingsOptions: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "A setting, as retention.ms=7d; repeat the option for more. Nothing after the = resets it.",
+                "A setting, such as retention.ms=7d; repeat the option for more. An empty value resets the setting.",
                 discussion: """
                     Old records: cleanup.policy (delete, compact or compact,delete), retention.ms, retention.bytes. \
                     Compaction: delete.retention.ms, min.compaction.lag.ms, max.compaction.lag.ms, \
@@ -64,7 +64,8 @@ extension TopicsCommand {
             var settings: [String: String] = [:]
             for text in set {
                 guard let sign = text.firstIndex(of: "="), sign > text.startIndex else {
-                    throw CommandError.usage("'\(text)' is not a setting; write name=value, as retention.ms=86400000")
+                    throw CommandError.usage(
+                        "'\(text)' is not a setting; write name=value, such as retention.ms=86400000")
                 }
                 let name = text[..<sign].trimmingCharacters(in: .whitespaces).lowercased()
                 settings[name] = try Self.plain(String(text[text.index(after: sign)...]), of: name)
@@ -135,7 +136,7 @@ extension TopicsCommand {
         @Argument(help: "The topic's name.")
         var name: String
         @Option(
-            help: "The new number of partitions; it can only grow, and keys may land elsewhere from then on.",
+            help: "The new number of partitions; it can only grow. A key may then map to another partition.",
             transform: TypedOption.count)
         var partitions: UInt32?
         @Option(help: "Replicas of each partition.")
@@ -169,7 +170,7 @@ extension TopicsCommand {
         var name: String
         @Option(help: "The partition.")
         var partition: UInt32
-        @Option(help: "The first offset that stays; the end of the partition removes all its records.")
+        @Option(help: "Remove the records before this offset. Give the partition's end offset to remove all.")
         var before: UInt64
         @OptionGroup var broker: BrokerOptions
 
@@ -191,8 +192,10 @@ extension TopicsCommand {
         func run() async throws {
             try await broker.withClient { client in
                 let moves = try await client.balanceReplicas(isDryRun: dryRun)
-                guard !moves.isEmpty else { return _ = StandardOutput.write("everything is where it should be") }
-                var table = TextTable(["PARTITION", "REPLICAS NOW", "THEN"])
+                guard !moves.isEmpty else {
+                    return _ = StandardOutput.write("the replicas are balanced; nothing moves")
+                }
+                var table = TextTable(["PARTITION", "REPLICAS NOW", "NEW REPLICAS"])
                 for move in moves {
                     table.add([
                         "\(move.topic)-\(move.partition)", move.before.joined(separator: ","),
@@ -202,15 +205,15 @@ extension TopicsCommand {
                 StandardOutput.write(table)
                 if !dryRun {
                     StandardOutput.write(
-                        "they move in the background; see "
-                            + "\(ProgramName.server) topics describe")
+                        "the replicas move in the background; see \(ProgramName.server) topics describe")
                 }
             }
         }
     }
 
     struct Reassign: AsyncParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Gives one partition to other members.")
+        static let configuration = CommandConfiguration(
+            abstract: "Moves the replicas of one partition to other members.")
         @Argument(help: "The topic's name.")
         var name: String
         @Argument(help: "The partition.")

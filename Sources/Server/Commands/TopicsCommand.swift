@@ -35,7 +35,7 @@ package struct TopicsCommand: AsyncParsableCommand {
         @Argument(help: "Describe these topics only.")
         var topics: [String] = []
 
-        @Option(help: "The same, for one.")
+        @Option(help: "Describe this topic only.")
         var topic: String?
 
         @OptionGroup var broker: BrokerOptions

@@ -38,7 +38,7 @@ package struct TransactionsCommand: AsyncParsableCommand {
     struct Describe: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Prints a transactional id, and the partitions of its transaction.",
-            discussion: "A transaction that commits a group's offsets has a partition of __consumer_groups.")
+            discussion: "If a transaction commits a group's offsets, a partition of __consumer_groups is listed too.")
         @Argument(help: "The transactional id.")
         var id: String
         @Option(help: "text for tables, or json for one object.")

@@ -1,5 +1,5 @@
-// `Server users`: who may call the cluster, and what they may do. Talks to any node over HTTP and prints a table or one
-// line. It never takes a secret as an argument, and prints none but a new token.
+// `Server users`: shows and changes users, tokens and roles. It calls any node over HTTP, and prints a table or one
+// line. It never takes a secret as an argument. The only secret that it prints is a new token.
 import AccessControl
 package import ArgumentParser
 import Base
@@ -41,7 +41,9 @@ package struct UsersCommand: AsyncParsableCommand {
 
     private static var passwordHelp: ArgumentHelp { "A file whose first line is the new password, or /dev/stdin." }
 
-    private static var forceHelp: ArgumentHelp { "Go on even if no administrator is left who can surely sign in." }
+    private static var forceHelp: ArgumentHelp {
+        "Make the change even if it may leave no administrator who can sign in."
+    }
 
     private static func secret(in file: String) throws -> (text: String?, base64: String?) {
         do throws(ClientError) {
@@ -72,7 +74,7 @@ package struct UsersCommand: AsyncParsableCommand {
         @Argument(help: "The administrator's name.")
         var name: String
         @Option(
-            help: "The token of the node at --endpoint: its <data>/bootstrap-token, or its --auth-bootstrap-file.",
+            help: "The token file of the node at --endpoint: its <data>/bootstrap-token, or its --auth-bootstrap-file.",
             transform: TypedOption.path)
         var bootstrapFile: String
         @Option(help: passwordHelp, transform: TypedOption.path)
@@ -172,7 +174,7 @@ package struct UsersCommand: AsyncParsableCommand {
 
     struct Token: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Makes a token for a user and prints it. Nobody can show it again.",
+            abstract: "Makes a token for a user and prints it. The token can't be shown again.",
             discussion: "Standard output gets the token alone, as --token-file reads it.")
         @OptionGroup var options: ClusterCommand.Options
         @Argument(help: "The user's name.")
@@ -230,7 +232,7 @@ package struct UsersCommand: AsyncParsableCommand {
             discussion: """
                 A permission is ACTION:KIND[:PATTERN]. The actions are read, write and manage; none implies another. \
                 The kinds topic, group and key take a name, or a prefix with * after it; %XX stands for any byte. \
-                The kinds cluster and users take no pattern. A user with manage:users can take any role. \
+                The kinds cluster and users take no pattern. A user with manage:users can get any role. \
                 write:group:ID allows a producer to use the transactional id ID.
                 """)
         @OptionGroup var options: ClusterCommand.Options

@@ -4,18 +4,18 @@
 import Glibc
 import UserInput
 
-/// What `--advertise` says: `node1.example`, `node1.example:9092`, `http=www.example:80,peers=10.0.0.1:7004`.
+/// The value of `--advertise`: `node1.example`, `node1.example:9092`, `http=www.example:80,peers=10.0.0.1:7004`.
 package struct Advertised: Hashable, Sendable {
     /// The listeners whose addresses are advertised.
     package enum Listener: String, CaseIterable, Sendable {
-        /// For clients, and for the handshakes of peers. The default for an entry that names no listener.
+        /// The listener for clients, and for the handshakes of peers. The default for an entry that names no listener.
         case grpc
         case http, resp
         /// The framed TCP transport of peers.
         case peers
     }
 
-    /// For listeners that no entry names.
+    /// The host of the listeners that have no entry in `addresses`.
     package var host: String?
     package private(set) var addresses: [Listener: ListenAddress] = [:]
 

@@ -131,7 +131,7 @@ package final class DataFolder: Sendable {
         if (try? fileSystem.exists("\(path)/\(Self.restoringName)/node")) == true {
             throw ServerError.dataFolder(
                 path,
-                "\(ProgramName.server) restore has not finished in it, or \(ProgramName.server) etcd import; "
+                "\(ProgramName.server) restore or \(ProgramName.server) etcd import has not finished in it; "
                     + "run that command again")
         }
         do {
@@ -146,9 +146,8 @@ package final class DataFolder: Sendable {
                 lock.release()
                 throw ServerError.dataFolder(
                     path,
-                    "node/node.json, which says who owns it, is missing, yet \(left) is there; "
-                        + "restore the file from a backup of "
-                        + "this node, or start with an empty folder: no identity is ever made over old data")
+                    "its identity file node/node.json is missing, although \(left) is there; restore the file from a "
+                        + "backup of this node, or start with an empty folder: a node never adopts unidentified data")
             }
             let incarnation = UUID().uuidString.lowercased()
             let identity = NodeIdentity(name: name ?? "node-" + incarnation.prefix(8), incarnation: incarnation)
@@ -175,7 +174,8 @@ package final class DataFolder: Sendable {
         guard identity.isConsistent else {
             throw ServerError.dataFolder(
                 path,
-                "node/node.json names a member twice, or one with the number 0; restore it from a backup of this node")
+                "node/node.json names a member twice, or one with the Raft ID 0; restore it from a backup of this node"
+            )
         }
         if let name, name != identity.name {
             throw ServerError.dataFolder(
@@ -234,7 +234,7 @@ package final class DataFolder: Sendable {
         }
         let hasRegistry = try fileSystem.exists(path + "/node/raft/registry")
         guard identity.keepsRegistry == true, !hasRegistry else { return [] }
-        return ["node/raft/registry is missing, yet it was made in this folder"]
+        return ["node/raft/registry is missing, although the node had created it"]
     }
 
     /// Reads `node/node.json` without locking the folder or creating the file.
@@ -242,14 +242,14 @@ package final class DataFolder: Sendable {
         guard let bytes = try fileSystem.readFile(path + "/node/node.json", bytesMax: NodeIdentity.fileBytesMax) else {
             throw ServerError.dataFolder(
                 path,
-                "node/node.json is missing, so nothing says whether this node is alone; restore it from a backup")
+                "node/node.json is missing, so it is unknown whether this node has peers; restore it from a backup")
         }
         guard let identity = try? JSONDecoder().decode(NodeIdentity.self, from: Data(bytes)),
             try identity.format < 2 || identity.checksum == identity.expectedChecksum()
         else {
             throw ServerError.dataFolder(
                 path,
-                "node/node.json is damaged, so nothing says whether this node is alone; restore it from a backup")
+                "node/node.json is damaged, so it is unknown whether this node has peers; restore it from a backup")
         }
         return identity
     }

@@ -22,9 +22,8 @@ package struct PeerTiming: Hashable, Sendable {
     package var problem: String? {
         guard electionMilliseconds < Self.heartbeatsPerElectionMin * heartbeatMilliseconds else { return nil }
         return "--election-timeout is \(electionMilliseconds) ms and --heartbeat-interval \(heartbeatMilliseconds) ms: "
-            + "a leader must be heard \(Self.heartbeatsPerElectionMin) times before it is missed; "
-            + "make the first at least "
-            + "\(Self.heartbeatsPerElectionMin * heartbeatMilliseconds) ms, or the second at most "
+            + "the timeout must cover \(Self.heartbeatsPerElectionMin) heartbeats; make the timeout at least "
+            + "\(Self.heartbeatsPerElectionMin * heartbeatMilliseconds) ms, or the interval at most "
             + "\(electionMilliseconds / Self.heartbeatsPerElectionMin) ms"
     }
 

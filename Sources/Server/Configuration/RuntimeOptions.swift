@@ -8,7 +8,7 @@ package struct RuntimeOptions: Sendable {
     package var io = IOBackendKind.posix
     package var allocator = AllocatorKind.arena
     package var engine = StorageEngineKind.lsm
-    /// How peers talk.
+    /// The transport between nodes.
     package var transport = PeerTransportKind.tcp
     /// The injected disk faults, if any.
     package var fault: String?
@@ -32,7 +32,7 @@ package enum LeaseMode: String, Sendable, CaseIterable {
     case off, on
 }
 
-/// How peers talk once they have shaken hands.
+/// The transport that nodes use after their handshake.
 package enum PeerTransportKind: String, Sendable, CaseIterable {
     /// Client-streaming gRPC calls.
     case grpc

@@ -13,7 +13,7 @@ import UserInput
 /// The settings of one node. See `Setting` and Docs/Run/Configuration.md for allowed values and defaults.
 package struct ServerConfiguration: Sendable {
     package var id: String?
-    /// gRPC, for clients and for peers.
+    /// The address of the gRPC listener, for clients and for peers.
     package var address: ListenAddress
     /// Where peers and clients reach the listeners; see ``settleAddresses(isMember:)``.
     package var advertised: Advertised
@@ -48,7 +48,7 @@ package struct ServerConfiguration: Sendable {
     package var httpThreads: Int = ResourceLimits.own.eventLoops(takesAll: true)
     /// Whether the loops of RESP may write and sync the log themselves, if the node has no peers.
     package var loopSyncs: Bool = true
-    /// What the node may use: `--memory`, or the memory limit, or the machine's memory.
+    /// The node's memory budget: `--memory`, or the memory limit, or the machine's memory.
     package var memoryBytes: Int = Int(clamping: ResourceLimits.own.memoryLimitBytes ?? ResourceLimits.own.machineBytes)
     /// The most partitions that the node may hold; nil for no limit. Derived from the open-file limit, not configured.
     package var partitionsMax: Int?
@@ -56,7 +56,7 @@ package struct ServerConfiguration: Sendable {
     package let storageStallLimit = AdjustableLimit(500_000_000)
     package var timing = PeerTiming()
     package var snapshots = SnapshotSettings()
-    /// How far this node lets the cluster's feature level rise.
+    /// The highest feature level that this node lets the cluster reach.
     package var featureLevel = FeatureLevel.supported
     /// Injected disk faults. The last one is the layer nearest to the node.
     package var faults: [DiskFault]
@@ -287,6 +287,6 @@ extension ServerConfiguration {
     private static func check(port address: ListenAddress) throws(ServerError) {
         if address.port != 0 { return }
         throw .configuration(
-            "--address \(address) lets the kernel choose a port, and the others could not know it; give a port")
+            "--address \(address) lets the kernel choose a port, which peers could not know; give a fixed port")
     }
 }

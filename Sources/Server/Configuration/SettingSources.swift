@@ -226,7 +226,7 @@ extension SettingValues {
             let tilde = setting.kind == .text ? " (YAML reads a ~ alone as null)" : ""
             throw .configuration(
                 "\(subject) is \(value.kind); \(setting.expectation) is expected"
-                    + (value == .null ? ", or no such key for the default\(tilde)" : ""))
+                    + (value == .null ? "; leave the key out for the default\(tilde)" : ""))
         }
         do throws(InputError) {
             return try setting.parse(typed)

@@ -69,7 +69,7 @@ package struct StartRecord: Sendable {
         do {
             try store(peers)
         } catch {
-            throw ServerError.dataFolder(folder, "this start can't be counted: \(error)")
+            throw ServerError.dataFolder(folder, "the start counter in node/starts.json can't be written: \(error)")
         }
     }
 

@@ -52,7 +52,7 @@ extension Console {
         struct Group: Encodable {
             let name, state: String
             let members, partitions: Int
-            /// Nil if all partitions are unseen.
+            /// Nil if the offsets of all its partitions are unknown.
             let lag: UInt64?
             /// Partitions whose offsets this node does not know, or hides from the caller; `lag` does not count them.
             let unseen: Int
@@ -62,7 +62,7 @@ extension Console {
         var isComplete: Bool
     }
 
-    /// Needs no quorum.
+    /// Lists the visible topics. Needs no quorum.
     /// - Parameter detailed: the topic whose partitions and settings are listed too.
     func topics(of gate: ServiceGate, detailed: String?, where isVisible: (String) -> Bool) throws -> TopicList {
         let sizes = try gate.running.get().brokerStatistics().topics

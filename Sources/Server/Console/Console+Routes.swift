@@ -32,7 +32,8 @@ extension Console {
         let (caller, channel, streams) = (context.caller, context.channel, streams)
         guard let stream = streams.open(close: { channel.close(promise: nil) }) else {
             throw RequestError.unavailable(
-                "the node is stopping or serves \(ConsoleStreams.streamsMax) consoles; close one or use another node")
+                "the node is stopping, or already serves \(ConsoleStreams.streamsMax) consoles; "
+                    + "close one or use another node")
         }
         channel.closeFuture.whenComplete { _ in streams.end(stream.id) }
         let body = ResponseBody { writer in
@@ -108,7 +109,7 @@ extension Console {
         let parameters = try query(request, known: ["prefix", "from"])
         let prefix = parameters.first("prefix") ?? []
         guard let start = Base64.decoded(parameters.first("from") ?? []) else {
-            throw HTTPProblem.badRequest("'from' is not base64; give the field 'next' of the page before")
+            throw HTTPProblem.badRequest("'from' is not base64; give the field 'next' of the previous page")
         }
         let gate = try admission.admit(.previewKeys(prefix: prefix), from: context.caller, rates: .paid)
         guard let store = try gate.running.get().store else {

@@ -12,16 +12,16 @@ struct ConsoleEvent: Encodable {
     let time = Date()
     let node: String
     let options: [String: String]
-    /// As `/cluster` has it; nil while the node starts, or when its host does not answer.
+    /// The answer of `/cluster`; nil while the node starts, or when its host does not answer.
     let cluster: ClusterDocument?
     /// Names of former members.
     let removed: [String]
     let alerts: [ConsoleAlert]
     let freeBytes, diskBytes: UInt64?
     let memory: ConsoleMemory?
-    /// This node's.
+    /// This node's traffic, by front end.
     let traffic: [FrontEndTotals]
-    /// The traffic of this node, and of each other member that has just told it.
+    /// The traffic of this node, and of each other member that has just reported its own.
     let nodes: [String: NodeTraffic]
     let boundsMilliseconds = Histogram.bounds.map { Double($0) / 1e6 }
     let slow: [SlowOperations.Entry]
@@ -48,7 +48,7 @@ struct ConsoleMemory: Encodable {
 
 /// A condition that needs an operator now. Trends are left to the rules in Deploy/prometheus.
 struct ConsoleAlert: Encodable {
-    /// As the rule StrataFollowerBehind.
+    /// The lag above which a member gets an alert. The Prometheus rule StrataFollowerBehind has the same threshold.
     static let entriesBehindMax: UInt64 = 100_000
 
     /// `critical` or `warning`.
@@ -69,7 +69,8 @@ struct ConsoleAlert: Encodable {
         } else if !status.isHealthy {
             critical.append("\(node) does not serve: \(status.problem ?? "it knows no leader")")
         } else if cluster == nil {
-            warnings.append("\(node) did not describe its cluster in time; members and leaders may be out of date")
+            warnings.append(
+                "\(node) did not report the cluster's state in time; members and leaders may be out of date")
         }
         if let count = cluster?.groups.count(where: { $0.leader == nil }), count > 0 {
             critical.append("\(node) knows no leader for \(count) of the Raft groups")

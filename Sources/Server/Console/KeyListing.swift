@@ -63,7 +63,7 @@ struct KeyListing {
         entry.write("value", bytes: shown.head)
         entry.write("isCut", shown.isCut)
         entry.write("bytes", UInt64(value.count))
-        // The digest shows a watcher a change behind the cut.
+        // The digest lets a reader notice a change in the part of the value that is not shown.
         entry.write("digest", Data(SHA256.hash(data: value)).base64EncodedString())
         entries.append(entry)
         bytes += key.count + value.count

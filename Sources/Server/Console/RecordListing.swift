@@ -9,10 +9,10 @@ struct RecordListing {
     /// The most partitions that one listing reads. `skipped` counts the others.
     static let partitionsMax: Int = 16
 
-    /// What each partition gave, newest record first.
+    /// The records of each partition, newest first.
     var previews: [UInt32: [RecordPreview]] = [:]
     var problems: [UInt32: String] = [:]
-    /// Partitions that were left out.
+    /// The number of partitions that were left out.
     var skipped: Int = 0
 
     /// Newest first. Producers set the times, so a partition's own records stay in the order of their offsets.

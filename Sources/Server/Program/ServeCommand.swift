@@ -84,7 +84,7 @@ struct ServeCommand: AsyncParsableCommand {
         logger.info("starting", metadata: Self.summary(of: configuration, backend))
         if released > 0 {
             logger.error(
-                "the disk is full; the node starts with the room that it had set aside, and serves reads",
+                "the disk is full; the node has freed the space that it had reserved for starting, and serves reads",
                 metadata: ["released": "\(released)"])
         }
         let reload = ReloadService(
@@ -96,10 +96,11 @@ struct ServeCommand: AsyncParsableCommand {
     private static func log(told address: ListenAddress, isChosen: Bool, to logger: Logger) {
         if isChosen {
             logger.notice(
-                "listens on every address of the machine and tells peers and clients this one; see --advertise",
+                "the node listens on all interfaces and advertises this address; see --advertise",
                 metadata: ["address": "\(address)"])
         } else if !address.isDialable, address.port != 0 {
-            logger.notice("has no address to tell clients; behind a published port, set STRATA_ADVERTISE to its host")
+            logger.notice(
+                "the node advertises no address; if its port is published, set STRATA_ADVERTISE to the published host")
         }
     }
 
@@ -122,7 +123,7 @@ struct ServeCommand: AsyncParsableCommand {
             logger.warning("\(variable) is for client commands; this node speaks plain text without --tls-certificate")
         }
         for fault in configuration.faults {
-            logger.warning("the disk is made to fail, as asked", metadata: ["fault": "\(fault)", "seed": "\(seed)"])
+            logger.warning("--fault injects a disk fault", metadata: ["fault": "\(fault)", "seed": "\(seed)"])
         }
     }
 

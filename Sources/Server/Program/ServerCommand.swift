@@ -23,8 +23,8 @@ package struct ServerCommand: AsyncParsableCommand {
         ],
         defaultSubcommand: ServeCommand.self)
 
-    /// It begins on the main thread: a change of thread would open descriptors, which would take the numbers of closed
-    /// standard streams.
+    /// Starts on the main thread. A hop to another thread would open descriptors, and they could get the numbers of
+    /// closed standard streams.
     @MainActor package static func main() async {
         EarlySignals.endProcessOne()
         EarlySignals.holdHangup()

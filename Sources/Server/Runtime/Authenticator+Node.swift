@@ -20,7 +20,7 @@ extension Authenticator {
             settings.hostNames = [http.host.lowercased(), told.host.lowercased()]
         }
         if settings.mode == .optional {
-            logger.warning("a caller without credentials may do everything; go on to --auth-mode require")
+            logger.warning("a caller without credentials may do everything; switch to --auth-mode require")
         }
         let audit = try settings.auditFile.map { try AuditLog(path: $0, logger: logger) }
         connections.reportRefusals(to: audit)

@@ -47,7 +47,7 @@ extension Diagnostics.Kind {
 extension Diagnostics {
     /// One counter of each kind, in the Prometheus text format.
     package func write(to text: inout PrometheusText) {
-        text.family("strata_diagnostics_total", .counter, "Trouble that no request was waiting for, by kind.")
+        text.family("strata_diagnostics_total", .counter, "Background events that belong to no request, by kind.")
         for kind in Kind.allCases {
             text.sample("strata_diagnostics_total", [("kind", kind.rawValue)], Double(total(of: kind)))
         }

@@ -9,14 +9,15 @@ package enum FreedMemory {
     /// third of its limit. Large requests then cost more processor time.
     static let keepingBytesMin: Int = 512 << 20
 
-    /// Has it returned to the kernel, unless the operator has chosen how in `MALLOC_CONF`.
+    /// Makes jemalloc return freed memory to the kernel, unless the operator has configured that in `MALLOC_CONF`.
     package static func startReturning(within memoryBytes: Int) {
         let chosen = ProcessInfo.processInfo.environment["MALLOC_CONF"] ?? ""
         if !chosen.contains("background_thread:") { MallocPurging.start() }
         if memoryBytes < keepingBytesMin, !chosen.contains("dirty_decay_ms:") { returnAtOnce() }
     }
 
-    /// The first name is for future arenas. jemalloc refuses the names of those that do not exist yet.
+    /// Sets the decay time to 0. `arenas` is the default for future arenas; jemalloc refuses an arena that does not
+    /// exist yet.
     private static func returnAtOnce() {
         var (count, size, milliseconds) = (UInt32(0), MemoryLayout<UInt32>.size, 0)
         _ = mallctl("arenas.narenas", &count, &size, nil, 0)

@@ -25,9 +25,9 @@ package struct HandoverService: Service {
         guard !Task.isCancelled, gate.current != nil else { return }
         let isComplete = await runtime.handOver()
         if isComplete {
-            logger.info("leads nothing any more")
+            logger.info("the node has handed over all its leaderships")
         } else {
-            logger.warning("stops without having handed everything over; the others elect a leader by themselves")
+            logger.warning("the node stops before it has handed over all its leaderships; the others hold elections")
         }
     }
 }

@@ -17,17 +17,18 @@ extension HostCounters {
             candidacies)
         write(
             "strata_raft_leaderships_total", .counter, "Times that a group of this node won an election.", leaderships)
-        write("strata_host_pauses_total", .counter, "Gaps between turns that were longer than a few ticks.", pauses)
+        write("strata_host_pauses_total", .counter, "Times that the host's loop paused for several ticks.", pauses)
         write("strata_storage_stalls_total", .counter, "Times that the log's disk was stuck.", storageStalls)
         write(
             "strata_raft_election_timeout_seconds", .gauge,
-            "After so long without its leader a group elects another: what was set, or more where messages need it.",
+            "The current election timeout: the configured value, or more on a slow network.",
             lossMilliseconds, scale: 1e-3)
         write(
             "strata_maintenance_stalled", .gauge,
-            "1 while the store's background work finishes nothing although writes wait for it.", maintenanceStalled)
+            "1 while writes wait and the store's flushes or compactions make no progress.", maintenanceStalled)
         write(
-            "strata_apply_lag_seconds", .gauge, "The longest that a store of this node has waited to apply a commit.",
+            "strata_apply_lag_seconds", .gauge,
+            "The longest time for which a store of this node has known of a commit without applying it.",
             applyLagMilliseconds, scale: 1e-3)
         write(
             "strata_clock_skew_seconds", .gauge, "The largest difference between the clocks of this node and a peer.",
@@ -38,8 +39,10 @@ extension HostCounters {
             scrubPasses)
         write(
             "strata_committed_commands_total", .counter,
-            "Commands that clients were told are committed, by this node as leader.", committedCommands)
-        write("strata_reads_total", .counter, "Reads that asked the leader for confirmation or by its lease.", reads)
+            "Commands that this node, as leader, acknowledged as committed.", committedCommands)
+        write(
+            "strata_reads_total", .counter,
+            "Reads that were submitted for confirmation by a quorum or by the leader's lease.", reads)
         write("strata_lease_reads_total", .counter, "Reads answered by the leader's lease.", leaseReads)
         text.family("strata_peer_sent_bytes_total", .counter, "Bytes of messages to each other node.")
         for (peer, bytes) in peerBytes.withLock({ $0 }).sorted(by: { $0.key < $1.key }) {
@@ -47,13 +50,14 @@ extension HostCounters {
         }
         write(
             "strata_raft_spare_appends_total", .counter,
-            "Appends that could wait for later ones, as processors were short and no commit needed them.", spareAppends)
+            "Appends that were allowed to wait because processors were busy and no commit needed them.", spareAppends)
         write(
-            "strata_writes_held_seconds_total", .counter, "Time for which writes were throttled for the store.",
+            "strata_writes_held_seconds_total", .counter,
+            "Time for which writes were throttled because the store was behind.",
             throttledNanoseconds, scale: 1e-9)
         write("strata_host_waiting_requests", .gauge, "Requests that wait for a leader or a quorum.", waitingRequests)
         write(
-            "strata_host_proposal_bytes", .gauge, "Bytes of writes that this node has taken and not answered.",
+            "strata_host_proposal_bytes", .gauge, "Bytes of writes that this node has accepted and not answered.",
             clientBytes)
         write("strata_raft_inflight_bytes", .gauge, "Bytes of entries sent and not acknowledged.", bytesInFlight)
         write("strata_groups_awake", .gauge, "Groups whose timers run; the others sleep.", groupsAwake)
@@ -76,7 +80,7 @@ extension HostCounters {
         for (direction, transfers) in transfers {
             text.sample("strata_snapshot_transfers", [("direction", direction)], Double(transfers.count))
         }
-        text.family("strata_snapshot_remaining_bytes", .gauge, "What is still to come of these snapshots.")
+        text.family("strata_snapshot_remaining_bytes", .gauge, "Bytes that running snapshot transfers have left.")
         for (direction, transfers) in transfers {
             text.sample(
                 "strata_snapshot_remaining_bytes", [("direction", direction)], Double(transfers.remainingBytes))

@@ -5,7 +5,7 @@ import Base
 import Synchronization
 
 final class HostRunner: Sendable {
-    /// What a runner does with its host. The calls never overlap. It can't be copied, so a turn retains nothing.
+    /// The runner's calls into its host, which never overlap. The type is noncopyable, so a turn needs no retain.
     struct Host: ~Copyable {
         /// Runs one turn, and returns when the next is due.
         let turn: () -> UInt64
@@ -13,7 +13,8 @@ final class HostRunner: Sendable {
         let prepareToSleep: () -> Bool
     }
 
-    /// The most turns in a row on another thread, which has work of its own. Then the host's own thread continues.
+    /// The most consecutive turns on a guest, which is any thread but the host's own. A guest has other work, so the
+    /// host's thread then continues.
     static let guestTurnsMax: Int = 2
     /// Nanoseconds by which a timer may be late. Under load most timers are overtaken by an event, and waking the
     /// host's thread for each would cost what the guests save.
@@ -41,7 +42,7 @@ final class HostRunner: Sendable {
     }
 
     private let state: Mutex<State> = Mutex(State())
-    /// The threads that hold the lock or want it. It keeps a thread from locking twice, should a turn call back.
+    /// The number of threads that hold or want the lock. It keeps a thread from locking twice if a turn calls back.
     private let runners: Atomic<Int> = Atomic(0)
     private let isStopping: Atomic<Bool> = Atomic(false)
     private let wakeup: Wakeup = Wakeup()

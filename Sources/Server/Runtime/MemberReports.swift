@@ -14,7 +14,7 @@ package import StrataClient
 import StrataProtocol
 import SwiftProtobuf
 
-/// What one member says of itself.
+/// The status that one member reports about itself.
 struct MemberAnswer: Sendable {
     /// How long a member may take to answer.
     static let timeout = Duration.milliseconds(700)
@@ -22,7 +22,7 @@ struct MemberAnswer: Sendable {
     private static let startPause: Duration = .milliseconds(50)
 
     var version: String
-    /// The groups that run there.
+    /// The replicas that run on the member.
     var replicas: [GroupID: ReplicaReport]
     var traffic: NodeTraffic?
 
@@ -64,7 +64,7 @@ struct MemberAnswer: Sendable {
         let answer = try await call(member, directory, timeout: timeout) { admin, options in
             let request = Strata_V1_DescribeNodeRequest.with { $0.withVoters = withVoters }
             var answer = try await admin.describeNode(request, options: options)
-            // A member that starts is heard before its groups are open. If it then fails, its first answer stands.
+            // A starting member answers before its groups are open, so ask again. If that fails, keep its last answer.
             var again = options
             while answer.groups.isEmpty, ContinuousClock.now.duration(to: deadline) > startPause * 2 {
                 try await Task.sleep(for: startPause)

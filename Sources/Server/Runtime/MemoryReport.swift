@@ -1,5 +1,5 @@
-// Sets what the budget has counted beside what the allocators have handed out. The difference shows memory that nobody
-// counts, which no limit can bound.
+// Compares the bytes that the budget has counted with the bytes that are allocated. The difference is uncounted memory,
+// which no limit can bound.
 package import Cluster
 import Foundation
 import Memory
@@ -8,7 +8,7 @@ import Memory
 package struct MemoryReport: Sendable {
     package let totalBytes: Int
     package let uses: [(use: MemoryBudget.Use, bytes: Int)]
-    /// What `malloc` and the store's allocator have handed out.
+    /// The bytes allocated from `malloc` and the store's allocator.
     package let allocatedBytes: Int
 
     /// Negative if the uses have counted too much.

@@ -18,17 +18,17 @@ extension NodeMetrics {
             ),
             (
                 "strata_placement_replica_skew",
-                "Replicas on the voter that has most, less those on the one with fewest.",
+                "The highest replica count of any voter minus the lowest.",
                 statistics.replicaSkew
             ),
             (
                 "strata_placement_leader_skew",
-                "Partitions led by the voter that leads most, less those of the one that leads fewest.",
+                "The highest number of partitions that any voter leads minus the lowest.",
                 statistics.leaderSkew
             ),
             (
                 "strata_idempotent_producers",
-                "Producers that the partitions of this node remember, to store a batch once.",
+                "Producers that the partitions of this node remember in order to drop duplicate batches.",
                 statistics.producers
             ),
         ]
@@ -65,7 +65,7 @@ extension NodeMetrics {
                 "strata_topic_records", .gauge, "Records that can be read, in partitions that this node leads.",
                 { $0.records }
             ),
-            ("strata_topic_log_bytes", .gauge, "Log files and cleaned records on this node.", { $0.logBytes }),
+            ("strata_topic_log_bytes", .gauge, "Bytes of log files and cleaned records on this node.", { $0.logBytes }),
         ]
         // Omit the `(other)` series while it is all zero, as in most clusters.
         let shown = topics.filter { topic in topic.name != nil || readings.contains { $0.value(topic) > 0 } }
@@ -84,9 +84,9 @@ extension NodeMetrics {
             return ([("topic", topic.name ?? otherTopics)], base, dirty)
         }
         guard !shown.isEmpty else { return }
-        text.family("strata_compaction_dirty_bytes", .gauge, "Records of the topic that this node has left to clean.")
+        text.family("strata_compaction_dirty_bytes", .gauge, "Bytes of the topic that this node has left to clean.")
         for topic in shown { text.sample("strata_compaction_dirty_bytes", topic.labels, Double(topic.dirty)) }
-        text.family("strata_compaction_base_bytes", .gauge, "Cleaned records of the topic on this node.")
+        text.family("strata_compaction_base_bytes", .gauge, "Bytes of the topic's cleaned records on this node.")
         for topic in shown { text.sample("strata_compaction_base_bytes", topic.labels, Double(topic.base)) }
     }
 
@@ -110,7 +110,7 @@ extension NodeMetrics {
             "strata_removed_records_total", .counter, "Old records removed from partitions that this node leads.")
         for item in amounts { text.sample("strata_removed_records_total", item.labels, Double(item.amount.records)) }
         text.family(
-            "strata_removed_bytes_total", .counter, "Log files whose last record went with them, on this node alone.")
+            "strata_removed_bytes_total", .counter, "Bytes of log files removed from partitions that this node leads.")
         for item in amounts { text.sample("strata_removed_bytes_total", item.labels, Double(item.amount.bytes)) }
     }
 }

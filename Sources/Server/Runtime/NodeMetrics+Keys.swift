@@ -25,6 +25,6 @@ extension NodeMetrics {
         gauge("strata_keys_watches", Double(keys.watches), "Open watches on this node.")
         gauge(
             "strata_keys_watch_buffer_bytes", Double(keys.changeBytes),
-            "Recent changes that are kept in memory for watches.")
+            "Bytes of recent changes that are kept in memory for watches.")
     }
 }

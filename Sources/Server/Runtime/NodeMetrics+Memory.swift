@@ -8,7 +8,7 @@ import StrataNode
 import Telemetry
 
 extension NodeMetrics {
-    /// Counts the node's memory now. Nil without connections, which bring the budget.
+    /// Counts the node's memory now. Nil without a `ConnectionGate`, which holds the budget.
     package func memoryReport(of gate: ServiceGate) -> MemoryReport? {
         connections.map { MemoryReport(of: $0.memory, memtableBytes: gate.current?.census.take() ?? 0) }
     }
@@ -17,10 +17,10 @@ extension NodeMetrics {
         guard let budget = connections?.memory, let report = memoryReport(of: gate) else { return }
         text.family("strata_memory_budget_bytes", .gauge, "The memory that the node may use.")
         text.sample("strata_memory_budget_bytes", [], Double(report.totalBytes))
-        text.family("strata_memory_used_bytes", .gauge, "What each use of the budget holds, and what nobody counts.")
+        text.family("strata_memory_used_bytes", .gauge, "Memory by use; uncounted is the rest of the allocated bytes.")
         for (use, bytes) in report.uses { text.sample("strata_memory_used_bytes", [("use", "\(use)")], Double(bytes)) }
         text.sample("strata_memory_used_bytes", [("use", "uncounted")], Double(report.uncountedBytes))
-        text.family("strata_memory_limit_bytes", .gauge, "What a use of the budget may hold now.")
+        text.family("strata_memory_limit_bytes", .gauge, "The current memory limit of each use.")
         for use in MemoryBudget.Use.limited {
             text.sample("strata_memory_limit_bytes", [("use", "\(use)")], Double(budget.limitBytes(of: use)))
         }
@@ -28,7 +28,7 @@ extension NodeMetrics {
         for use in MemoryBudget.Use.limited {
             text.sample("strata_memory_waiting", [("use", "\(use)")], Double(budget.waitingCount(for: use)))
         }
-        text.family("strata_memory_allocated_bytes", .gauge, "What malloc and the store's allocator have handed out.")
+        text.family("strata_memory_allocated_bytes", .gauge, "Bytes allocated from malloc and the store's allocator.")
         text.sample("strata_memory_allocated_bytes", [], Double(report.allocatedBytes))
         guard let resident = MemoryReport.residentBytes else { return }
         text.family("strata_memory_resident_bytes", .gauge, "Memory in use, without pages of files.")
@@ -46,12 +46,13 @@ extension NodeMetrics {
         for one in all { text.sample("strata_memory_live_bytes", labels(one), Double(one.liveBytes)) }
         text.family(
             "strata_memory_mapped_bytes", .gauge,
-            "Address space behind the live bytes: rounding and free chunks included, untouched pages too.")
+            "Address space that an allocator has mapped for a use, including rounding, free chunks and untouched pages."
+        )
         for one in all { text.sample("strata_memory_mapped_bytes", labels(one), Double(one.mappedBytes)) }
         if let malloc = MallocStatistics.read() {
             text.family(
                 "strata_malloc_bytes", .gauge,
-                "The malloc of the process (jemalloc where it is linked): frames, buffers and objects of the language.")
+                "Memory of the process's malloc (jemalloc where it is linked): frames, buffers and Swift objects.")
             for (state, bytes) in [
                 ("allocated", malloc.allocatedBytes), ("mapped", malloc.mappedBytes),
                 ("resident", malloc.residentBytes),
@@ -60,7 +61,7 @@ extension NodeMetrics {
             }
         }
         if !groups.isEmpty {
-            text.family("strata_log_tail_bytes", .gauge, "Frames of log entries held in memory, of all groups.")
+            text.family("strata_log_tail_bytes", .gauge, "Bytes of log entries held in memory, of all groups.")
             text.sample("strata_log_tail_bytes", [], Double(groups.reduce(0) { $0 + $1.status.tailBytes }))
         }
         if let store { write(store, to: &text) }
@@ -71,17 +72,17 @@ extension NodeMetrics {
         if let budget = store.budgetBytes {
             text.family(
                 "strata_store_memory_budget_bytes", .gauge,
-                "What memtables, cached blocks, indexes and filters may take together.")
+                "The memory budget for memtables, cached blocks, indexes and filters together.")
             text.sample("strata_store_memory_budget_bytes", [], Double(budget))
         }
-        text.family("strata_store_memory_bytes", .gauge, "What the store's memory is used for.")
+        text.family("strata_store_memory_bytes", .gauge, "The key-value store's memory, by use.")
         for (use, bytes) in [
             ("table", store.tableBytes), ("cache", store.cacheBytes), ("pinned", store.pinnedBytes),
             ("buffer", store.bufferBytes),
         ] {
             text.sample("strata_store_memory_bytes", [("use", use)], Double(bytes))
         }
-        text.family("strata_store_cache_capacity_bytes", .gauge, "What the budget leaves for cached blocks.")
+        text.family("strata_store_cache_capacity_bytes", .gauge, "The part of the budget left for cached blocks.")
         text.sample("strata_store_cache_capacity_bytes", [], Double(store.cacheCapacityBytes))
     }
 

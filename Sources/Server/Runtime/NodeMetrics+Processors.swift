@@ -14,7 +14,7 @@ extension NodeMetrics {
         text.sample("strata_processors", [], Double(ResourceLimits.own.processors))
         if let idle = ProcessorIdleTime.seconds {
             let name = "strata_processor_idle_seconds_total"
-            text.family(name, .counter, "Time for which a processor of the node ran no program; the mean of them.")
+            text.family(name, .counter, "Idle time, as the mean over the processors that the node may use.")
             text.sample(name, [], idle)
         }
         let shown = ThreadTime.all().filter { shownThreads.contains(where: $0.name.hasPrefix) }

@@ -7,9 +7,9 @@ package import Telemetry
 extension NodeMetrics {
     package static func write(_ activity: StoreActivity, to text: inout PrometheusText) {
         let readings: [(name: String, kind: PrometheusText.Kind, help: String, value: UInt64)] = [
-            ("strata_store_file_bytes", .gauge, "Files of the key-value store.", activity.fileBytes),
+            ("strata_store_file_bytes", .gauge, "Bytes of the key-value store's files.", activity.fileBytes),
             (
-                "strata_store_compaction_debt_bytes", .gauge, "Bytes that the store's background work has to rewrite.",
+                "strata_store_compaction_debt_bytes", .gauge, "Bytes that compaction still has to rewrite.",
                 activity.compactionDebtBytes
             ),
             (
@@ -30,7 +30,7 @@ extension NodeMetrics {
     package static func write(_ journal: LogJournal.Statistics, to text: inout PrometheusText) {
         let counts: [(name: String, help: String, value: UInt64)] = [
             ("strata_journal_writes_total", "Durable writes of the journal that the logs share.", journal.writes),
-            ("strata_journal_appends_total", "Appends to logs that those writes made durable.", journal.appends),
+            ("strata_journal_appends_total", "Appends to logs that the journal made durable.", journal.appends),
             (
                 "strata_journal_checkpoints_total", "Times that the logs were synced to free the journal.",
                 journal.checkpoints

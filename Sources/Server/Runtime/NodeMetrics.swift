@@ -39,7 +39,7 @@ package final class NodeMetrics: Sendable {
             "strata_log_syncs_total", help: "Durable writes of the log writers: entries, terms and votes.")
         turns = registry.histogram(
             "strata_host_turn_seconds",
-            help: "One turn of the host's thread; while it runs, no tick or message is heard.")
+            help: "One turn of the host's loop; ticks and messages wait until it ends.")
     }
 
     func logWrite(nanoseconds: UInt64, syncs: Int) {
@@ -55,17 +55,17 @@ package final class NodeMetrics: Sendable {
     package func exposition(gate: ServiceGate, host: HostCounters, diagnostics: Diagnostics) -> String {
         var text = PrometheusText()
         let status = gate.status()
-        text.family("strata_node_info", .gauge, "Who this node is and the value of each option; always 1.")
+        text.family("strata_node_info", .gauge, "The node's name, cluster and options as labels; always 1.")
         text.sample(
             "strata_node_info", [("node", status.nodeID), ("cluster", status.clusterID)] + runtimeOptions.labels, 1)
         text.family("strata_node_healthy", .gauge, "1 when the node knows a leader and its storage works.")
         text.sample("strata_node_healthy", [], status.isHealthy ? 1 : 0)
-        text.family("strata_feature_level", .gauge, "What all members can read; grows once the last one is upgraded.")
+        text.family("strata_feature_level", .gauge, "The feature level that all members support.")
         text.sample("strata_feature_level", [], Double(status.featureLevel))
         text.family(
             "strata_disk_low", .gauge, "1 while the disk is nearly full and clients' records and keys are refused.")
         text.sample("strata_disk_low", [], status.disk == .enough ? 0 : 1)
-        text.family("strata_disk_full", .gauge, "1 while those that leaders send to this node are refused too.")
+        text.family("strata_disk_full", .gauge, "1 while this node also refuses records and keys from leaders.")
         text.sample("strata_disk_full", [], status.disk == .full ? 1 : 0)
         let groups = gate.groups
         write(groups, to: &text)
@@ -80,7 +80,7 @@ package final class NodeMetrics: Sendable {
         Self.writeProcessors(to: &text)
         host.write(to: &text)
         diagnostics.write(to: &text)
-        text.family("strata_evictions_total", .counter, "Idle things that this node has dropped at their bound.")
+        text.family("strata_evictions_total", .counter, "Idle state that this node evicted at a limit, by kind.")
         for kind in Eviction.allCases {
             text.sample("strata_evictions_total", [("kind", kind.rawValue)], Double(kind.total))
         }
@@ -113,11 +113,11 @@ package final class NodeMetrics: Sendable {
             ("strata_groups_led", "Groups that this node leads.", Double(statuses.count { $0.role == .leader })),
             ("strata_groups_leaderless", "Groups without a known leader.", Double(statuses.count { $0.leader == nil })),
             (
-                "strata_commit_lag_max", "Entries of the group that has most of them not known committed.",
+                "strata_commit_lag_max", "The largest number of uncommitted entries in any group.",
                 Double(commitLag)
             ),
             (
-                "strata_apply_lag_max", "Committed entries of the group that has most of them not applied.",
+                "strata_apply_lag_max", "The largest number of committed but unapplied entries in any group.",
                 Double(applyLag)
             ),
         ]
@@ -176,7 +176,7 @@ package final class NodeMetrics: Sendable {
         }
         text.family(
             "strata_consumer_group_unseen_partitions", .gauge,
-            "Partitions of a group whose offsets this node does not know, so that the group's lag is without them.")
+            "Partitions left out of a consumer group's lag, because this node does not know their offsets.")
         for lag in lags {
             text.sample(
                 "strata_consumer_group_unseen_partitions", [("group", lag.group)], Double(lag.unknownPartitions))

@@ -164,7 +164,7 @@ package final class NodeRuntime: Sendable {
             // A disk that is stuck must not hold up the exit.
             if storage.allSatisfy({ $0.busySince == nil }) { try journal.withLock { $0 }?.close() }
         } catch {
-            logger.warning("the journal stays for the next start", metadata: ["why": "\(error)"])
+            logger.warning("the journal could not be closed; the next start replays it", metadata: ["why": "\(error)"])
         }
     }
 
@@ -219,8 +219,8 @@ package final class NodeRuntime: Sendable {
         threads.withLock { $0.append(thread) }
     }
 
-    /// Starts the thread that ends keys and leases, and takes the census. It has a thread of its own because it reads
-    /// the disk.
+    /// Starts the thread that expires keys and leases, and counts memory for the budget. It is a separate thread
+    /// because it reads the disk.
     private func startMaintenance(of node: Node) {
         let (keeper, census) = (node.keyMaintenance, node.census)
         let thread = WorkerThread(name: "strata-expiry") { [self] in

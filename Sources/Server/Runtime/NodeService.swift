@@ -175,7 +175,7 @@ package struct NodeService: Service {
         { [directory, runtime, folder, fatal, logger] membership in
             guard let cluster = directory.take(membership) else { return }
             let names = membership.members.map { "\($0.member.name)=\($0.role)" }.joined(separator: ",")
-            logger.info("the members are declared anew", metadata: ["members": "\(names)"])
+            logger.info("the membership has changed", metadata: ["members": "\(names)"])
             runtime.opening.run {
                 do {
                     try folder.adopt(cluster)
@@ -198,7 +198,7 @@ package struct NodeService: Service {
                     try starts.store(known)
                 } catch {
                     // Not fatal: the starts only serve to detect a copy of a member's folder.
-                    logger.warning("could not store the members' starts", metadata: ["why": "\(error)"])
+                    logger.warning("could not store the members' start counters", metadata: ["why": "\(error)"])
                 }
             }
         }
@@ -213,8 +213,7 @@ package struct NodeService: Service {
     private func removal(from cluster: String) -> ServerError {
         .refused(
             "\(directory.member.name) was removed from cluster \(cluster) and has nothing left to do; "
-                + "to bring the node "
-                + "back, empty its data folder, start it with --join and add it")
+                + "to bring the node back, empty its data folder, start it with --join and add it")
     }
 }
 

@@ -8,7 +8,7 @@ import SegmentedLog
 package import Storage
 package import StrataNode
 
-/// What ``ServiceGate`` hands out.
+/// The services that ``ServiceGate`` gives to the front ends.
 package final class NodeServices: Sendable {
     package let keyValue: ReplicatedKeyValue
     package let broker: ReplicatedBroker

@@ -2,18 +2,18 @@
 // Without those statistics, processors never count as short.
 import Glibc
 
-/// One thread's waits, looked at from time to time.
+/// Periodically checks how long one thread has waited for a processor.
 struct ProcessorWait {
-    /// Nanoseconds between two looks, and for which one look's shortage lasts.
+    /// The nanoseconds between two checks, and the nanoseconds for which a detected shortage stays in effect.
     static let interval: UInt64 = 200_000_000
     static let shortageTime: UInt64 = 1_000_000_000
-    /// Processors are short if the thread waits for one of so many parts of the time.
+    /// Processors are short if the thread waits for at least `1 / parts` of the time.
     static let parts: UInt64 = 8
 
     private var lastCheck: UInt64 = 0
     private var waited: UInt64?
 
-    /// Looks again if it is time, and says whether the thread has waited much since the last look.
+    /// Checks again if the interval has passed. Returns whether processors were short since the last check.
     /// - Parameter statistics: returns the thread's nanoseconds on a processor and waiting for one, as text.
     mutating func showsShortage(now: UInt64, statistics: () -> String?) -> Bool {
         guard now >= lastCheck + Self.interval else { return false }

@@ -1,5 +1,5 @@
-// Periodically logs what the node has turned away: the requests that it could not serve, over all protocols, and what
-// it has evicted. It uses existing counters, so it adds no cost to requests. The reasons for refusals are in nearby log
+// Periodically logs the requests that the node could not serve, over all protocols, and the idle state that it has
+// evicted. It uses existing counters, so it adds no cost to requests. The reasons for refusals are in nearby log
 // lines and in the clients' answers.
 import Base
 package import FrontEndKit
@@ -28,7 +28,8 @@ package struct RefusalReport: Service {
                 }
                 let evicted = Dictionary(uniqueKeysWithValues: Eviction.allCases.map { ($0.rawValue, $0.total) })
                 if let message = Self.message(evictedBefore, evicted) {
-                    logger.notice("idle things were evicted at their bounds", metadata: ["evicted": "\(message)"])
+                    logger.notice(
+                        "idle state was evicted because a limit was reached", metadata: ["evicted": "\(message)"])
                 }
                 (before, evictedBefore) = (now, evicted)
             }

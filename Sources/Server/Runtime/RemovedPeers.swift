@@ -1,6 +1,6 @@
 // Ends the connections of members that were removed, on a node with TLS. A removed member opens no new lane from the
 // moment of its removal. Its open lanes must never be cut while a group still counts it: it may hold the only replica
-// of a partition, or be needed for the majority that lets it go.
+// of a partition, or be needed for the majority that commits its removal.
 import Broker
 import Cluster
 import FrontEndKit
@@ -10,7 +10,7 @@ import Raft
 import ServiceLifecycle
 import Synchronization
 
-/// Looks for removed members that are still connected.
+/// Checks for removed members that are still connected.
 package struct RemovedPeers: Service {
     static let interval = Duration.seconds(1)
 

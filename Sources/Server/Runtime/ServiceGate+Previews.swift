@@ -36,7 +36,9 @@ extension ServiceGate {
                     try await admin.previewRecords(request, options: options)
                 }.records.map { RecordPreview($0) }
             } catch {
-                problem = problem ?? error as? RequestError ?? .unavailable("\(name) gave no records: \(error)")
+                problem =
+                    problem ?? error as? RequestError
+                    ?? .unavailable("the records could not be read from \(name): \(error)")
             }
         }
         throw problem ?? RequestError.unavailable("no member has a replica")

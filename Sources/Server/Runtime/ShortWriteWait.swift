@@ -1,6 +1,6 @@
 // Lets an event loop wait for a log write while the disk is fast. The requests that arrive meanwhile then don't wake it
 // one by one, and share the next write. A loop that serves no probes may also perform the write, which saves two
-// wake-ups. It can't leave a call that stalls. See Docs/Decisions/0031-a-loop-waits-for-a-short-write.md.
+// wake-ups. If that write stalls, the loop stalls too. See Docs/Decisions/0031-a-loop-waits-for-a-short-write.md.
 import Base
 import Cluster
 import Synchronization
@@ -11,7 +11,7 @@ final class ShortWriteWait: WriteWait {
     /// waits or writes until writes take half of this on average. A loop that performs the write itself (`--loop-sync`)
     /// can't stop at this limit, and its clients wait until the disk answers.
     static let standardLimit: UInt64 = 2_000_000
-    /// The newest write has one of so many parts in the average.
+    /// The newest write has the weight `1 / averageParts` in the moving average.
     private static let averageParts: UInt64 = 8
 
     /// A loop's offer to perform the write that its turn submits.
@@ -27,7 +27,7 @@ final class ShortWriteWait: WriteWait {
     private let reportedCount: Atomic<UInt64> = Atomic(0)
     /// The nanoseconds that recent batches took. Writers may overwrite each other's updates, which only loses a sample.
     private let average: Atomic<UInt64> = Atomic(0)
-    /// One loop at a time waits or writes, so a stall holds no second one.
+    /// One loop at a time waits or writes, so a stall blocks at most one loop.
     private let hasWaiter: Atomic<Bool> = Atomic(false)
     private let offer: Mutex<Offer> = Mutex(.closed)
     private let wakeup: Wakeup = Wakeup()

@@ -17,7 +17,7 @@ final class StorageThread: @unchecked Sendable {
     private let condition = NSCondition()
     private var queue: [StorageRequest] = []
     private var stopped = false
-    /// Whether a thread performs a batch. That thread looks at the queue again afterwards.
+    /// Whether a thread performs a batch. That thread checks the queue again afterwards.
     private var isTaken: Bool = false
     private var batch: [StorageRequest] = []
     private var writer: StorageWriter = StorageWriter()

@@ -7,14 +7,14 @@ import Storage
 import Synchronization
 
 final class StoreMaintenance: Sendable {
-    /// The intervals between looks at the store, in nanoseconds: while entries are being applied, and while idle.
+    /// The intervals between checks of the store, in nanoseconds: while entries are being applied, and while idle.
     static let interval: UInt64 = 10_000_000
     static let idleInterval: UInt64 = 50_000_000
-    /// Nanoseconds after which a thread tries again what the disk had no space for.
+    /// Nanoseconds before a thread retries a step that failed on a full disk.
     static let fullDiskInterval: UInt64 = 200_000_000
-    /// The same after damage. The replica is out of service meanwhile.
+    /// Nanoseconds before a retry after damage. The replica is out of service meanwhile.
     static let damageInterval: UInt64 = 2_000_000_000
-    /// Clients' threads run first, but each of these still gets a quarter of a processor that one of them wants.
+    /// Clients' threads have priority. A maintenance thread that competes with one still gets a quarter of a processor.
     static let niceness: Int32 = 5
 
     private let inbox: HostInbox
@@ -79,7 +79,7 @@ final class StoreMaintenance: Sendable {
         }
     }
 
-    /// Runs one step of compaction, and then leaves the machine to the log. False if there was nothing to do.
+    /// Runs one step of compaction, and then rests so that log writes go first. False if there was nothing to do.
     private func compactAndRest(_ store: any KeyValueStore, _ pause: Wakeup) throws(StorageError) -> Bool {
         let (begun, applied) = (MonotonicClock.now(), store.applied.index)
         guard try store.performCompaction() else { return false }

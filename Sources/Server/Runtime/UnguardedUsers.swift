@@ -5,7 +5,7 @@ package import Logging
 package import ServerConfig
 import ServiceLifecycle
 
-/// Looks for users once, when a node that checks no credentials has caught up with the controller.
+/// Checks for users once, when a node that checks no credentials has caught up with the controller.
 package struct UnguardedUsers: Service {
     private static let interval = Duration.milliseconds(20)
 

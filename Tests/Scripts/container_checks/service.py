@@ -59,7 +59,7 @@ def service(part, engine):
     part.check("a purge leaves nothing", not left, left)
 
     type_in(f"apt-get install --yes /given/{newer}; {READY}")
-    expect("the example in the settings is right", "strata config check /given/example.yaml", "is right")
+    expect("the example in the settings is right", "strata config check /given/example.yaml", "is valid")
     for name in ("strata", "strata-loadgen"):
         expect(f"{name} has its name and a manual", f"ls /usr/share/man/man1/{name}.1.gz; {name} -h", f"USAGE: {name} ")
     expect("LoadGen finds the server",

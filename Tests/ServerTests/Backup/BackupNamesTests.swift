@@ -36,7 +36,7 @@ private struct OneEmptyFile: Strata_V1_Backup.SimpleServiceProtocol {
                 try await ClusterCopy(client: client, folder: folder).run()
             }
             await client.close()
-            #expect(String(describing: error).contains("leads elsewhere"))
+            #expect(String(describing: error).contains("not a plain file name"))
         }
     }
 
@@ -55,6 +55,6 @@ private struct OneEmptyFile: Strata_V1_Backup.SimpleServiceProtocol {
             files: files)
         _ = try folder.finish([group])
         let error = #expect(throws: CommandError.self) { try folder.checked() }
-        #expect(String(describing: error).contains("leads elsewhere"))
+        #expect(String(describing: error).contains("points outside the backup"))
     }
 }

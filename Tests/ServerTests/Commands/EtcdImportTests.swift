@@ -161,7 +161,7 @@ private final class ChangingEtcd: EtcdSource {
         default: later.leases[26] = 5
         }
         let difference = [
-            "'key1001' has another value", "'key1001' has another revision", "'key1299' is not in etcd",
+            "'key1001' has a different value", "'key1001' has a different revision", "'key1299' is not in etcd",
             "'key1000' is not in etcd", #"'\xFF' is only in etcd"#, "the lease 1a is only in etcd",
         ][change]
         #expect(try await failure(of: ChangingEtcd(.init(records: Self.records), then: later)).contains(difference))
@@ -174,17 +174,17 @@ private final class ChangingEtcd: EtcdSource {
         let result = try await move(ChangingEtcd(.init(records: Self.records), then: later))
         #expect(
             result.comparison.summary
-                == "297 keys and 0 leases are the same as in etcd; ended leases have deleted 3 more keys there")
+                == "297 keys and 0 leases are the same as in etcd; expired leases have deleted 3 more keys in etcd")
     }
 
     @Test func keysThatCannotMoveAreNamed() async throws {
         let large = ChangingEtcd(.init(records: Self.records), answerBytesMax: 1000)
-        let start = try #require(try await failure(of: large).firstMatch(of: /from '(.+)' on/)).1
+        let start = try #require(try await failure(of: large).firstMatch(of: /at or after '(.+)', because/)).1
         #expect("key1249" < start && start <= "key1250")
         let reserved = KeyRecord(key: KeyValueLimits.reservedPrefix, modRevision: 2, createRevision: 2, version: 1)
         let message = try await failure(of: ChangingEtcd(.init(records: [reserved])))
         #expect(message.contains(#"'\x00\xFFstrata\x00'"#) && message.contains("reserved"))
-        #expect(try await failure(of: ChangingEtcd(.init(records: Self.records.reversed()))).contains("in order"))
+        #expect(try await failure(of: ChangingEtcd(.init(records: Self.records.reversed()))).contains("out of order"))
     }
 
     @Test func progressComesAtAFixedPace() {

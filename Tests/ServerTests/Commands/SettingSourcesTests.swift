@@ -90,7 +90,7 @@ import Testing
         (#"{"strata":{"peers":":2,,:3"}}"#, "'strata.peers' is the text", "host:port"),
         (#"{"strata":{"join":"maybe"}}"#, "'strata.join' is the text \"maybe\"", "true or false"),
         (#"{"strata":{"join":2}}"#, "'strata.join' is the number 2", "true or false"),
-        (#"{"strata":{"join":null}}"#, "'strata.join' is null", "no such key for the default"),
+        (#"{"strata":{"join":null}}"#, "'strata.join' is null", "leave the key out for the default"),
         (#"{"strata":{"id":"a/b"}}"#, "'strata.id' is the text \"a/b\"", "letters"),
         (#"{"strata":{"id":{"name":"a"}}}"#, "'strata.id' is an object", "letters"),
         (#"{"strata":{"address":":70000"}}"#, "'strata.address' is the text \":70000\"", "host:port"),
@@ -186,7 +186,7 @@ import Testing
         ("strata:\n  id: [7]", "line 2: 'strata.id' is a list", "letters"),
         ("strata:\n  join: maybe", "line 2: 'strata.join' is the text \"maybe\"", "true or false"),
         ("strata:\n  port: 0x10", "line 2: 'strata.port' is the text \"0x10\"", "whole"),
-        ("strata:\n  id:", "line 2: 'strata.id' is null", "no such key"),
+        ("strata:\n  id:", "line 2: 'strata.id' is null", "leave the key out"),
         ("strata:\n  id: a\n  id: b", "is not YAML", "appears twice"), ("strata: [", "is not YAML", "line"),
         (
             "a: &a [x,x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a]\n"

@@ -9,11 +9,10 @@ package struct BackupCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "backup", abstract: "Copies a whole cluster into a folder, while it serves.",
         discussion: """
-            The copy has everything that was acknowledged before the command was started: topics with their settings, \
-            records and producers, consumer groups with their offsets, keys, sessions, users and roles. It holds \
-            each transaction whole or not at all; for that, commits wait a moment while the copy begins. \
-            \(ProgramName.server) restore makes a new \
-            cluster of it.
+            The backup has everything that was acknowledged before the command started: topics with their settings, \
+            records and producers, consumer groups with their offsets, keys, sessions, users and roles. It holds each \
+            transaction whole or not at all. To ensure that, commits of transactions wait briefly while the copy \
+            begins. \(ProgramName.server) restore makes a new cluster from the backup.
             """)
 
     @OptionGroup var broker: BrokerOptions

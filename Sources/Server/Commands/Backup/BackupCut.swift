@@ -6,18 +6,18 @@ import Synchronization
 
 /// One attempt at a cut. Call ``release()`` in the end, also after a failure.
 final class BackupCut: Sendable {
-    /// The coordinators forget a cut a minute after it was last kept.
+    /// How often the cut is renewed. The coordinators forget a cut a minute after its last renewal.
     static let keepInterval: Duration = .seconds(15)
-    /// A little more than the longest hold.
+    /// The timeout of the request that pauses commits: a little more than the longest pause.
     private static let holdTimeout: Duration = .seconds(12)
     private static let stepTimeout: Duration = .seconds(4)
     private static let pause: Duration = .milliseconds(250)
 
     private struct State {
-        /// The nodes to ask, with those that have failed last.
+        /// The nodes to ask. Nodes that have failed come last.
         var addresses: [String]
         var keeper: Task<Void, Never>?
-        /// Why the cut is of no use any more.
+        /// Why the cut has lapsed; nil while it is valid.
         var lapse: String?
     }
 
@@ -36,7 +36,7 @@ final class BackupCut: Sendable {
     }
 
     /// Makes the coordinators hold new commits.
-    /// - Returns: false if the node's version knows no transactions.
+    /// - Returns: false if the node's version does not support transactions.
     func hold(at address: String) async throws -> Bool {
         switch try await client.cut(.hold, number: number, at: address, within: Self.holdTimeout) {
         case .done: return true
@@ -47,7 +47,7 @@ final class BackupCut: Sendable {
         }
     }
 
-    /// Lets commits go on, and keeps the cut until it is released.
+    /// Lets commits continue, and renews the cut until it is released.
     /// - Throws: `ClientError` if the hold has lapsed.
     func endHold() async throws {
         try await keep(tryingFor: Self.stepTimeout)
@@ -64,8 +64,8 @@ final class BackupCut: Sendable {
     func check() throws(CommandError) {
         guard let lapse else { return }
         throw .failed(
-            "the backup's cut has lapsed, so it could hold parts of transactions, and there is no backup: \(lapse); "
-                + "take it again")
+            "the backup could hold parts of transactions because its cut has lapsed, so there is no backup: "
+                + "\(lapse); run the command again")
     }
 
     /// Proves that the cut has lasted until now.
@@ -98,7 +98,7 @@ final class BackupCut: Sendable {
         }
     }
 
-    /// Asks one node after the other, until one takes the step or refuses it.
+    /// Asks one node after the other, until one performs the step or refuses it.
     private func askEachNode(_ step: BackupCutStep) async throws {
         var failures: [String] = []
         for address in state.withLock({ $0.addresses }) where lapse == nil || step == .release {
@@ -106,7 +106,7 @@ final class BackupCut: Sendable {
             do {
                 switch try await client.cut(step, number: number, at: address, within: Self.stepTimeout) {
                 case .done: return
-                case .needless, .unsupported: failures.append("\(address) knows no transactions")
+                case .needless, .unsupported: failures.append("\(address) does not support transactions yet")
                 case .refused(let reason): state.withLock { $0.lapse = reason }
                 }
             } catch let error as ClientError where error.code == .unavailable {

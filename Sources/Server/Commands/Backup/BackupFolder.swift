@@ -21,7 +21,7 @@ struct BackupManifest: ChecksummedDocument, Hashable {
     }
 
     struct Group: Codable, Hashable {
-        /// `controller`, `keyvalue`, or as `partition-16`.
+        /// The group's ID, such as `controller`, `keyvalue` or `partition-16`.
         var group: String
         /// The readable name of the group, and the name of its folder.
         var name: String
@@ -36,7 +36,7 @@ struct BackupManifest: ChecksummedDocument, Hashable {
     var format = BackupManifest.formatVersion
     /// The version of the program that made the backup.
     var version: String
-    /// ISO 8601, when it was finished.
+    /// When the backup was finished, in ISO 8601.
     var finished: String
     var groups: [Group]
     /// FNV-1a over the other fields, as they are written.
@@ -51,8 +51,8 @@ struct BackupManifest: ChecksummedDocument, Hashable {
 /// The folder of a backup. Its methods block on disk I/O.
 struct BackupFolder {
     static let manifestName = "backup.json"
-    /// The size limit of `backup.json`; a restore does not read a larger one. The most partitions with the longest
-    /// names take 7 MiB, and the rest can list 200,000 files of stores.
+    /// The size limit of `backup.json`; a restore does not read a larger one. The maximum number of partitions
+    /// with the longest names takes 7 MiB. The rest is enough to list 200,000 files of stores.
     static let manifestBytesMax: Int = 32 << 20
 
     let path: String
@@ -78,7 +78,7 @@ struct BackupFolder {
     }
 
     /// Reads the manifest and verifies the length and checksum of every file that it lists.
-    /// - Throws: `CommandError`, one sentence, when anything is missing, altered or of a newer version.
+    /// - Throws: `CommandError` when anything is missing, altered or of a newer version.
     func checked() throws -> BackupManifest {
         guard try fileSystem.exists(path) else {
             throw CommandError.failed(
@@ -88,7 +88,7 @@ struct BackupFolder {
         guard let bytes = try fileSystem.readFile("\(path)/\(Self.manifestName)", bytesMax: Self.manifestBytesMax)
         else {
             throw CommandError.failed(
-                "\(path) holds no whole backup: \(Self.manifestName), which is written last, is missing; "
+                "\(path) holds no complete backup: \(Self.manifestName), which is written last, is missing; "
                     + "take another backup")
         }
         guard !bytes.isEmpty else {
@@ -127,11 +127,13 @@ struct BackupFolder {
     private func checkStaysInside(_ name: String) throws {
         // Split bytes: a slash and a combining mark form one `Character`.
         let parts = name.utf8.split(separator: UInt8(ascii: "/"))
-        guard !parts.contains(where: { $0.elementsEqual("..".utf8) }) else { throw refusal(name, "leads elsewhere") }
+        guard !parts.contains(where: { $0.elementsEqual("..".utf8) }) else {
+            throw refusal(name, "points outside the backup's folder")
+        }
     }
 
     private func refusal(_ name: String, _ what: String) -> CommandError {
-        .failed("the backup \(path) is refused as a whole: \(name) \(what); take another backup")
+        .failed("the backup \(path) can't be used: \(name) \(what); take another backup")
     }
 }
 

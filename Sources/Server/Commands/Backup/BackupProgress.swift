@@ -1,4 +1,4 @@
-// Tells the operator how far a backup is. A short backup prints nothing.
+// Reports the progress of a backup. A short backup prints nothing.
 import Synchronization
 
 /// Counts the groups and bytes of a backup, and reports them at most once in each ``interval``.

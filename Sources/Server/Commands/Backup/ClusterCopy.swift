@@ -1,5 +1,5 @@
-// Copies all groups of a running cluster, in the order of a `BackupPlan`. Any node that has a group can give it, so a
-// copy fails only if no node does for a while. A backup that fails removes what it has written, and nothing else.
+// Copies all groups of a running cluster, in the order of a `BackupPlan`. Any replica can send a group, so a copy fails
+// only if none does for a while. A backup that fails removes the files that it has written, and nothing else.
 import Broker
 import Cluster
 import FileIO
@@ -27,9 +27,9 @@ final class ClusterCopy {
     /// Nil while the cluster has no transactions.
     private var cut: BackupCut?
     private var copied: [GroupID: BackupManifest.Group] = [:]
-    /// By address: whether the node gave the last copy that it was asked for.
+    /// By address: whether the node sent the last copy that it was asked for.
     private var hasServed: [String: Bool] = [:]
-    /// The members as an endpoint knows them, if it can't give the controller.
+    /// The members that an endpoint has reported. They are asked if no endpoint can send the controller.
     private var reportedMembers: [String] = []
 
     init(
@@ -59,14 +59,14 @@ final class ClusterCopy {
             try await cut?.confirm(tryingFor: Self.timeout)
             await releaseCut()
             copied = copied.filter { plan.exists($0.key) }
-            // After a return to the coordinators, a folder may hold a new partition with a deleted one's name.
+            // Remove the folders of deleted partitions. A new partition may have reused such a folder's name.
             for name in Set(begun.map(\.name)).subtracting(copied.values.map(\.name)) {
                 try folder.fileSystem.removeTree(folder.folder(of: name))
             }
             return try folder.finish(copied.sorted { $0.key < $1.key }.map(\.value))
         } catch {
             await releaseCut()
-            // The folder can then take the next attempt. If this fails too, that attempt says what is in the way.
+            // Empty the folder for the next attempt. If this fails, that attempt names the file that is in the way.
             for part in begun { try? folder.fileSystem.removeTree(folder.folder(of: part.name)) }
             throw error
         }
@@ -100,7 +100,7 @@ final class ClusterCopy {
         }
     }
 
-    /// Asks one node after the other, until one gives the group.
+    /// Asks one node after the other, until one sends the group.
     /// - Returns: why each node failed; nothing if the group was copied.
     private func askEachNode(for part: BackupPlan.Part) async throws -> [ClientError] {
         var failures: [ClientError] = []
@@ -121,9 +121,9 @@ final class ClusterCopy {
         return failures
     }
 
-    /// The addresses to ask for a group, with those that have failed last.
+    /// The addresses to ask for a group. Addresses that have failed come last.
     private func sources(of part: BackupPlan.Part) -> [String] {
-        // The address of a single node may mean something else here. An endpoint may also be the only way to a member.
+        // A single node's stored address may not work from this machine. A member may be reachable only as an endpoint.
         let holders = plan.holders(of: part.group).filter { plan.members != [$0] }.map(\.address)
         let all = part == .controller ? client.endpoints + holders + reportedMembers : holders + client.endpoints
         var seen: Set<String> = []
@@ -131,8 +131,8 @@ final class ClusterCopy {
         return sources.filter { hasServed[$0] != false } + sources.filter { hasServed[$0] == false }
     }
 
-    /// Throws if the node is silent. A copy can't tell that: it may take long to begin, and a frozen node still accepts
-    /// connections. Once a connection works, the client's pings notice silence.
+    /// Throws if the node is silent. A copy can't detect that: it may take long to begin, and a frozen node still
+    /// accepts connections. Once a connection works, the client's pings notice silence.
     private func probe(_ address: String) async throws {
         let deadline = ContinuousClock.now + Self.probeTimeout
         do {
@@ -160,14 +160,14 @@ extension ClusterCopy {
         let error: any Error
     }
 
-    /// Commits go on for so long between two attempts at a cut.
+    /// The pause between two attempts at a cut, in which commits can proceed.
     private static let cutPause: Duration = .seconds(1)
 
     /// Makes a cut and copies the coordinators at it. Each attempt has a new cut.
     private func copy(coordinators: [BackupPlan.Part]) async throws {
         let deadline = ContinuousClock.now + Self.timeout
         for round in 1... {
-            // Any node takes the steps of a cut.
+            // Any node can perform the steps of a cut.
             let addresses = sources(of: .controller)
             let address = addresses.first { hasServed[$0] != false } ?? addresses[round % addresses.count]
             do {
@@ -191,8 +191,8 @@ extension ClusterCopy {
         }
     }
 
-    /// Finds a node for each coordinator, so that no silent or cut-off one is asked while commits wait. Its leader
-    /// comes first, and then the nodes that have served. With each round, another of those that have failed does.
+    /// Finds a node for each coordinator, so that no silent or cut-off one is asked while commits wait. The leader is
+    /// preferred, then nodes that have already sent a copy. Among equally ranked nodes, the order rotates each round.
     private func coordinatorSources(
         _ coordinators: [BackupPlan.Part], round: Int
     ) async throws -> [(part: BackupPlan.Part, address: String)] {

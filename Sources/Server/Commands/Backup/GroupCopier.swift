@@ -62,7 +62,7 @@ private final class CopyWriter: Sendable {
     private func path(of name: String) throws -> String {
         // Compare bytes: a slash and a combining mark form one `Character`.
         guard !name.isEmpty, !name.utf8.contains(UInt8(ascii: "/")), name != ".." else {
-            throw ClientError(.invalid, "the server names a file '\(name)', which leads elsewhere")
+            throw ClientError(.invalid, "the server sent the file name '\(name)', which is not a plain file name")
         }
         return "\(folder)/\(name)"
     }

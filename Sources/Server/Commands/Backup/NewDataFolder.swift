@@ -22,7 +22,7 @@ struct NewDataFolder: Sendable {
         let isNew = try TargetFolder.prepare(path, ignoring: DataFolder.restoringName, fileSystem)
         let subfolder = "\(path)/\(DataFolder.restoringName)"
         if try fileSystem.exists(subfolder) {
-            // The lock is held while another restore runs. A folder without `node` is not a restore's: locking fails.
+            // The lock is held while another restore runs. Locking also fails if no restore has made `node`.
             if try !fileSystem.list(subfolder).isEmpty { try fileSystem.lock(subfolder + "/node").release() }
             try fileSystem.removeTree(subfolder)
         }

@@ -12,19 +12,22 @@ import UserInput
 
 package struct RecoverCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "recover", abstract: "UNSAFE: goes on with one survivor after a majority was lost for good.",
+        commandName: "recover",
+        abstract: "UNSAFE: makes a cluster of one surviving node after a majority is permanently lost.",
         discussion: """
-            Writes that were acknowledged can be missing afterwards: all that this node had not received, and all \
-            records of partitions of which it has no replica. Stop all nodes, and run this on each survivor without \
-            --accept-data-loss: it then changes nothing, and lists what the survivor has and what would be lost. \
-            Choose the one that has most, and never start another of the old members again with its folder. A backup \
-            that is new enough is better: see \(ProgramName.server) restore.
+            Acknowledged writes can be lost: all writes that this node has not received, and all records of partitions \
+            of which it has no replica. Stop all nodes, and run this command on each survivor without \
+            --accept-data-loss. It then changes nothing, and lists what the survivor has and what would be lost. \
+            Recover the survivor with the most data, and never start another old member with its old data folder. If \
+            you have a recent backup, restore it instead: see \(ProgramName.server) restore.
             """)
 
     @Option(help: "The survivor's data folder; the node must not be running.")
     package var data: String
 
-    @Flag(name: .customLong("accept-data-loss"), help: "Do it. Without this flag, only list what would be lost.")
+    @Flag(
+        name: .customLong("accept-data-loss"),
+        help: "Recover the node. Without this flag, only list what would be lost.")
     var acceptDataLoss = false
 
     package init() {}
@@ -56,8 +59,9 @@ package struct RecoverCommand: ParsableCommand {
                 throw CommandError.failed("nothing was changed, and \(name) can't be recovered as it is: \(error)")
             }
             throw CommandError.failed(
-                "nothing was changed: this makes \(name) a cluster of its own and gives up \(others) with all that "
-                    + "only they have, acknowledged writes among it; if they are lost for good, add --accept-data-loss")
+                "nothing was changed: recovery makes \(name) a cluster of its own and loses all data that is only on "
+                    + "\(others), including acknowledged writes; if those nodes are permanently lost, "
+                    + "add --accept-data-loss")
         }
         let id = String(UInt64.random(in: 1 ... .max), radix: 16) + String(UInt64.random(in: 1 ... .max), radix: 16)
         do {
@@ -67,14 +71,14 @@ package struct RecoverCommand: ParsableCommand {
             for partition in lost { StandardOutput.write("LOST: \(partition) had no replica here and begins empty") }
             StandardOutput.write(
                 "\(name) is a cluster of its own now; start it, then add new nodes with empty folders, and never start "
-                    + "\(others) again with theirs")
+                    + "\(others) again with the old data")
         } catch {
             throw CommandError.failed("\(name) could not be made a cluster of its own: \(error); run it again")
         }
     }
 
     /// Keeps nodes out of the folder. The usual lock would write this process's id into its file.
-    /// - Returns: the descriptor that holds the lock; nil if the folder has no such file, so that no node runs there.
+    /// - Returns: the descriptor that holds the lock; nil if the folder has no lock file, so no node runs there.
     private func lockForReading() throws(CommandError) -> Int32? {
         let path = "\(data)/node/LOCK"
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
@@ -95,7 +99,8 @@ package struct RecoverCommand: ParsableCommand {
         StandardOutput.write(table)
         var lines = preview.damage.map { "DAMAGED: \($0)" }
         lines += preview.consumerGroups.map { "KEPT: the offsets of the consumer group \($0)" }
-        lines.append("LOST: every write after these entries, such as newer keys, records, offsets, topics and users")
+        lines.append(
+            "LOST: every write after the last entries above, such as newer keys, records, offsets, topics and users")
         lines += preview.lost.map { "LOST: \($0) has no replica here and would begin empty" }
         if !preview.lostCoordinators.isEmpty {
             lines += preview.lostCoordinators.map { "LOST: \($0) has no replica here and would begin empty" }

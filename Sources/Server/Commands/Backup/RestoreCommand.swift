@@ -16,8 +16,8 @@ package struct RestoreCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Makes a new cluster out of a backup.",
         discussion: """
-            Writes the data folder of one node. Start it, then add the others as to any cluster, with empty folders; \
-            topics get their replicas back as members are added.
+            Writes the data folder of one node. Start that node, then add the other nodes with empty data folders, as \
+            in any cluster. Topics get their replicas back as you add members.
             """)
 
     @Argument(help: "The folder that \(ProgramName.server) backup has written.")

@@ -19,7 +19,8 @@ enum TargetFolder {
         do {
             try fileSystem.createDirectory(path)
         } catch {
-            throw CommandError.failed("\(path) can't be made: \(error); if it is a link, make the folder behind it")
+            throw CommandError.failed(
+                "\(path) can't be made: \(error); if it is a link, create the folder that it points to")
         }
         // `..` also finds the parent of a path that ends with a slash.
         try fileSystem.syncDirectory(path.hasSuffix("/") ? path + ".." : fileSystem.directory(of: path))

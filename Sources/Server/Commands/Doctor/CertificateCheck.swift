@@ -1,4 +1,4 @@
-// The check of `Server doctor` for TLS. It must never judge the files otherwise than a node that starts.
+// The check of `Server doctor` for TLS. It must accept and refuse the same files as a starting node.
 import Foundation
 import FrontEndKit
 import ServerConfig
@@ -9,7 +9,7 @@ extension DoctorFinding {
         guard let tls = configuration.tls else { return [] }
         do throws(ServerError) {
             let set = try NodeCertificates(tls, node: configuration.id).current
-            let found = "of \(set.node), valid until \(set.expiry.ISO8601Format())"
+            let found = "for \(set.node), valid until \(set.expiry.ISO8601Format())"
             return [DoctorFinding(check: "certificate", found: found, verdict: .good)]
         } catch {
             return [DoctorFinding(check: "certificate", found: "not usable", verdict: .bad, remedy: error.description)]

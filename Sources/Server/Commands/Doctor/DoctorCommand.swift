@@ -9,8 +9,8 @@ package struct DoctorCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "doctor", abstract: "Checks whether a machine is fit for a node, and says what to fix.",
         discussion: """
-            Takes the options of the node, from the command line, the environment and --config. The status is 1 when \
-            a node could not run like this.
+            Takes the options of the node, from the command line, the environment and --config. The exit status is 1 \
+            if a check has the verdict bad.
             """)
 
     @OptionGroup(title: "Options of a node") package var node: NodeOptions

@@ -8,7 +8,7 @@ import ServerConfig
 import StrataNode
 
 enum MachineChecks {
-    /// Durable writes that are timed.
+    /// The number of durable writes that are timed.
     private static let syncs = 100
     private static let mebibyte: UInt64 = 1 << 20
 
@@ -59,21 +59,21 @@ enum MachineChecks {
         return DoctorFinding(
             check: "io_uring", found: backend.reason, verdict: isThere ? .good : .poor,
             remedy: isThere
-                ? nil : "allow it (sysctl kernel.io_uring_disabled=0, the container's seccomp profile), or leave it")
+                ? nil : "optional: allow io_uring (sysctl kernel.io_uring_disabled=0, the container's seccomp profile)")
     }
 
     static func space(in folder: String) -> DoctorFinding {
         let place = existing(folder)
         guard let space = (try? PosixFileSystem().space(at: place)).flatMap({ $0 }) else {
             return DoctorFinding(
-                check: "disk space", found: "\(place) can't be looked at", verdict: .bad, remedy: "give another --data")
+                check: "disk space", found: "\(place) can't be checked", verdict: .bad, remedy: "give another --data")
         }
         let free = "\(space.freeBytes / mebibyte) of \(space.totalBytes / mebibyte) MiB free"
         let isLow = space.freeBytes < min(256 * mebibyte, space.totalBytes / 20)
         let isTight = space.freeBytes < space.totalBytes / 5
         return DoctorFinding(
             check: "disk space", found: free, verdict: isLow ? .bad : isTight ? .poor : .good,
-            remedy: isLow || isTight ? "free some: a node takes no writes while its disk is nearly full" : nil)
+            remedy: isLow || isTight ? "free some space: a node refuses writes while its disk is nearly full" : nil)
     }
 
     /// Times small durable writes, one after the other, as a log does them.
@@ -105,7 +105,7 @@ enum MachineChecks {
             return DoctorFinding(
                 check: check, found: "median \(text(median)) ms, 99th percentile \(text(worst)) ms", verdict: verdict,
                 remedy: verdict == .good
-                    ? nil : "each write waits for it: use a faster disk, or one that nobody shares")
+                    ? nil : "each write waits for a sync: use a faster disk, or one that nobody shares")
         } catch {
             return DoctorFinding(
                 check: check, found: "\(error)", verdict: .bad, remedy: "let this user write there, or give --data")

@@ -44,7 +44,8 @@ struct NetworkChecks {
             return DoctorFinding(
                 check: "port \(address.port)",
                 found: address.unusable(by: "\(option)", because: error, option: option)
-                    .description, verdict: .bad, remedy: "end what uses it (ss -ltnp), or give another \(option)")
+                    .description, verdict: .bad,
+                remedy: "stop the process that uses the port (ss -ltnp), or give another \(option)")
         }
     }
 
@@ -56,7 +57,7 @@ struct NetworkChecks {
             }
         }
         return DoctorFinding(
-            check: "name of \(peer)", found: resolved?.ipAddress.map { "leads to \($0)" } ?? "does not resolve",
+            check: "name of \(peer)", found: resolved?.ipAddress.map { "resolves to \($0)" } ?? "does not resolve",
             verdict: resolved == nil ? .bad : .good,
             remedy: resolved == nil ? "add \(peer.host) to the DNS or to /etc/hosts, or fix --peers" : nil)
     }
@@ -67,7 +68,7 @@ struct NetworkChecks {
         do {
             client = try StrataClient(endpoints: ["\(peer)"], options: options)
         } catch {
-            return DoctorFinding(check: check, found: "can't be asked", verdict: .bad, remedy: "\(error)")
+            return DoctorFinding(check: check, found: "can't be read", verdict: .bad, remedy: "\(error)")
         }
         defer { Task.detached { await client.close() } }
         let before = Date()
@@ -76,15 +77,15 @@ struct NetworkChecks {
             details = try await client.describeNode(at: "\(peer)", within: Self.timeout)
         } catch let error as ClientError where error.isRefusal {
             let remedy = CommandError(error, endpoints: ["\(peer)"]).description
-            return DoctorFinding(check: check, found: "can't be asked", verdict: .poor, remedy: remedy)
+            return DoctorFinding(check: check, found: "can't be read", verdict: .poor, remedy: remedy)
         } catch {
             if options.tls == nil, await EndpointProbe.needsTLS(peer) {
                 return DoctorFinding(
-                    check: check, found: "can't be asked", verdict: .poor, remedy: "\(CommandError.needsTLS(peer))")
+                    check: check, found: "can't be read", verdict: .poor, remedy: "\(CommandError.needsTLS(peer))")
             }
             return DoctorFinding(
                 check: check, found: "no node answers there", verdict: .poor,
-                remedy: "start it and ask again, or open the port between the machines")
+                remedy: "start that node and check again, or open the port between the machines")
         }
         let middle = before.timeIntervalSince1970 + Date().timeIntervalSince(before) / 2
         let offset = Double(details.timeMilliseconds) / 1000 - middle

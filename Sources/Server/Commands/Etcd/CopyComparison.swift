@@ -1,5 +1,5 @@
-// Compares etcd with a copy of it. Leases go on ending in etcd when nobody writes, so a key that only the copy has is
-// no difference if its lease has ended in etcd. That lease runs out in the copy too.
+// Compares etcd with a copy of it. Leases still expire in etcd while nobody writes. So a key that only the copy has
+// does not count as a difference if its lease has expired in etcd. That lease will expire in the copy too.
 import KeyValue
 
 /// The result of a comparison. Add the records first, and then leases that were read after them.
@@ -22,13 +22,13 @@ struct CopyComparison {
         return examples.joined(separator: ", ") + (rest > 0 ? ", and \(rest) more" : "")
     }
 
-    /// What was found equal.
+    /// A message that says how many keys and leases are equal.
     var summary: String {
         "\(Self.counted(equalKeys, "key")) and \(Self.counted(equalLeases, "lease")) are the same as in etcd"
-            + (expiredKeys > 0 ? "; ended leases have deleted \(Self.counted(expiredKeys, "more key")) there" : "")
+            + (expiredKeys > 0 ? "; expired leases have deleted \(Self.counted(expiredKeys, "more key")) in etcd" : "")
     }
 
-    /// A key in a message.
+    /// Quotes and shortens a key for a message.
     static func name(of key: [UInt8]) -> String {
         "'" + EscapedText.text(of: Array(key.prefix(nameBytesMax))) + (key.count > nameBytesMax ? "…'" : "'")
     }
@@ -73,7 +73,7 @@ struct CopyComparison {
                 if seconds == lease.grantedSeconds {
                     equalLeases += 1
                 } else {
-                    note("\(name) has another time to live")
+                    note("\(name) has a different time to live")
                 }
             } else {
                 note("\(name) is only in etcd")
@@ -87,7 +87,7 @@ struct CopyComparison {
             equalKeys += 1
         } else {
             let field = record.value != twin.value ? "value" : record.lease != twin.lease ? "lease" : "revision"
-            note("the key \(Self.name(of: record.key)) has another \(field)")
+            note("the key \(Self.name(of: record.key)) has a different \(field)")
         }
     }
 

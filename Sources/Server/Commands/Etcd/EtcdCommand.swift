@@ -26,7 +26,7 @@ package struct EtcdCommand: AsyncParsableCommand {
         var id = "node1"
         @Option(help: "Where the node will listen for gRPC: host:port, or :port for loopback.")
         var address = "127.0.0.1:9092"
-        @Flag(help: "For a rehearsal: succeed although etcd is written meanwhile. The copy lacks those writes.")
+        @Flag(help: "For a rehearsal: succeed even if programs still write to etcd. The copy lacks those writes.")
         var allowWrites = false
         @OptionGroup(title: "etcd") var etcd: EtcdOptions
 
@@ -48,10 +48,10 @@ package struct EtcdCommand: AsyncParsableCommand {
             StandardOutput.write(result.comparison.summary)
             if result.newestRevision > result.copiedRevision {
                 StandardOutput.write(
-                    "WARNING: etcd went on to revision \(result.newestRevision) meanwhile; the copy lacks those writes")
+                    "WARNING: etcd reached revision \(result.newestRevision) meanwhile; the copy lacks those writes")
             }
             StandardOutput.write(
-                "\(data) holds etcd as of revision \(result.copiedRevision), and goes on above revision "
+                "\(data) holds etcd as of revision \(result.copiedRevision), and new writes get revisions above "
                     + "\(result.firstRevision); start it with: \(ProgramName.server) --id \(id.shellWord) --address "
                     + "\(address.description.shellWord) --data \(data.shellWord) --history on")
         }
@@ -102,7 +102,7 @@ package struct EtcdCommand: AsyncParsableCommand {
 struct EtcdOptions: ParsableArguments, SecurityFlags {
     @Option(
         name: .customLong("etcd"), parsing: .singleValue,
-        help: "A client address of etcd: host:port, or https://host:port. Several: repeat it, or write commas.")
+        help: "A client address of etcd: host:port, or https://host:port. For several, repeat it or use commas.")
     var addresses: [String]
     @Option(name: .customLong("etcd-ca-file"), help: "Connect with TLS, and trust the authorities in this PEM file.")
     var caFile: String?

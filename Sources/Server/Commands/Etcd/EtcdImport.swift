@@ -102,7 +102,7 @@ extension CommandError {
         case .tooManyLeases(let count, let limit):
             self = .failed("etcd has \(count) leases, and a cluster has at most \(limit); revoke some, or let them end")
         case .impossibleRevision:
-            self = .failed("the revision of etcd is above 2^54, where no cluster can go on")
+            self = .failed("the revision of etcd is above 2^54, which is too high to import")
         }
     }
 }

@@ -21,7 +21,7 @@ extension EtcdSource {
         request.key = Data([0])
         request.countOnly = true
         guard let revision = try await range(request)?.header.revision, revision > 0 else {
-            throw CommandError.failed("\(name) tells no revision; check the address")
+            throw CommandError.failed("\(name) reports no revision; check the address")
         }
         return UInt64(revision)
     }
@@ -45,8 +45,8 @@ extension EtcdSource {
 
 /// All records of one revision, in the order of their keys.
 ///
-/// etcd limits a page by its keys only. So pages begin short, and their length follows the size of the values.
-/// For each page it also counts the rest of the range, so each page asks for a range that ends soon after it.
+/// etcd limits a page only by its number of keys. So the first pages are short, and later ones adapt to the size of the
+/// values. etcd also counts the whole requested range for each page, so each request's range ends soon after the page.
 final class EtcdPages {
     /// The most keys that the command asks for in one page.
     static let keysMax: Int64 = 1024
@@ -85,8 +85,9 @@ final class EtcdPages {
         guard let answer = try await source.range(request) else {
             guard request.limit > 1 else {
                 throw CommandError.failed(
-                    "\(source.name) can't send the first key from \(CopyComparison.name(of: Array(request.key))) on, "
-                        + "because its value is too large; delete it or make it smaller")
+                    "\(source.name) can't send the first key at or after "
+                        + "\(CopyComparison.name(of: Array(request.key))), because its value is too large; "
+                        + "delete it or make it smaller")
             }
             request.limit = max(request.limit / 8, 1)
             return
@@ -122,7 +123,7 @@ final class EtcdPages {
 
     private var inconsistency: CommandError {
         .failed(
-            "the pages of \(source.name) do not add up to its \(count) keys in order; check that member's data, or "
-                + "give another member")
+            "\(source.name) reports \(count) keys, but sent another number of them or sent them out of order; "
+                + "check that member's data, or give another member")
     }
 }

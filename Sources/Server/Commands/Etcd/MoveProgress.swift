@@ -1,4 +1,4 @@
-// Tells the operator how far a move from etcd is, at the pace of a backup's progress. A short move prints nothing.
+// Reports the progress of a move from etcd, as often as a backup does. A short move prints nothing.
 
 final class MoveProgress {
     private let report: (String) -> Void

@@ -6,7 +6,7 @@ import UserInput
 enum EscapedText {
     private static let named: [(letter: Unicode.Scalar, byte: UInt8)] = [("\\", 0x5c), ("t", 9), ("n", 10), ("r", 13)]
 
-    /// If the bytes are not UTF-8, all beyond ASCII are escaped.
+    /// Escapes control characters. If the bytes are not UTF-8, it also escapes all non-ASCII bytes.
     static func text(of bytes: [UInt8]) -> String {
         var text = ""
         func escape(_ byte: UInt8) { text += (byte < 16 ? "\\x0" : "\\x") + String(byte, radix: 16, uppercase: true) }

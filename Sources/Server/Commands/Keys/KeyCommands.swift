@@ -87,7 +87,9 @@ package struct SetCommand: AsyncParsableCommand {
     var key: String
     @Argument(help: "The value. Without it, all of standard input is stored byte for byte.")
     var value: String?
-    @Option(parsing: .unconditional, help: "Delete the key after this time, such as 500ms, 30s or 2h; or keep.")
+    @Option(
+        parsing: .unconditional,
+        help: "Delete the key after this time, such as 500ms, 30s or 2h. With keep, its current deadline stays.")
     var ttl: String?
     @Option(parsing: .unconditional, help: "Delete the key when the lease with this ID ends.")
     var lease: Int64?
@@ -144,7 +146,7 @@ package struct DeleteCommand: AsyncParsableCommand {
     package static let configuration: CommandConfiguration = CommandConfiguration(
         commandName: "delete", abstract: "Deletes a key or a range of keys, and prints how many there were.",
         discussion: """
-            A key that does not exist is no failure.
+            It is not an error if the key does not exist.
 
               \(ProgramName.server) delete config/colour
               \(ProgramName.server) delete locks/backup --if-revision 12
@@ -189,7 +191,7 @@ package struct ScanCommand: AsyncParsableCommand {
         commandName: "scan", abstract: "Prints keys with their values in ascending order, one a line.",
         discussion: """
             A tab separates key and value; tabs, line ends and other control characters in them are escaped. A long \
-            list is read in pages, and only with --revision are all pages of one moment.
+            list is read in pages, which may show different revisions unless you give --revision.
 
               \(ProgramName.server) scan --prefix config/
               \(ProgramName.server) scan --from a --to n --keys-only

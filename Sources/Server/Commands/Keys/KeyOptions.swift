@@ -29,8 +29,8 @@ struct KeyOptions: ParsableArguments {
         "\(name)Base64=" + Data(try bytes(of: text)).base64EncodedString().replacing("+", with: "%2B")
     }
 
-    /// Sends a request. While the answer says that nothing was done, as during an election, it asks again.
-    /// - Throws: `CommandError` with the node's sentence unless the request succeeds.
+    /// Sends a request. Retries while the node answers 503 (nothing was done), as during an election.
+    /// - Throws: `CommandError` with the node's message unless the request succeeds.
     func ask(
         _ method: String, _ path: String = "/v1/kv", query: [String] = [], headers: HTTPHeaders = [:],
         body: [UInt8]? = nil, isRead: Bool = false
@@ -102,7 +102,7 @@ struct RangeOptions: ParsableArguments {
 enum ConsistencyArgument: String, ExpressibleByArgument, CaseIterable {
     case linearizable, lease, stale
 
-    static let help: ArgumentHelp = "linearizable and lease read the newest write; stale reads what the node has."
+    static let help: ArgumentHelp = "linearizable and lease see the newest write; stale may return older data."
 
     init?(argument: String) { self.init(typed: argument) }
 }

@@ -16,7 +16,7 @@ package struct LockCommand: AsyncParsableCommand {
             LOCK_KEY is the holder's key. Signals are passed on. If the lock may be lost, the command gets SIGTERM, \
             and SIGKILL a tenth of --ttl later.
 
-            The exit status is the command's; 75 if --wait has passed, and 1 if the lock was lost.
+            The exit status is that of the command, or 75 if --wait has run out, or 1 if the lock was lost.
 
               \(ProgramName.server) lock locks/backup -- ./backup.sh --full
               \(ProgramName.server) lock locks/report --wait 0 -- make report
@@ -29,7 +29,7 @@ package struct LockCommand: AsyncParsableCommand {
     var name: String
     @Argument(parsing: .postTerminator, help: "After --, the command and its arguments.")
     var command: [String] = []
-    @Option(parsing: .unconditional, help: "How long the lock outlasts a holder that has crashed or is cut off.")
+    @Option(parsing: .unconditional, help: "How long the lock stays held after its holder crashes or is cut off.")
     var ttl: String = "15s"
     @Option(parsing: .unconditional, help: "Give up after this time, such as 30s; 0 takes only a free lock.")
     var wait: String?

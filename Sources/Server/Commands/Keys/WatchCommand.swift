@@ -13,7 +13,7 @@ package struct WatchCommand: AsyncParsableCommand {
         commandName: "watch", abstract: "Prints the changes of a key or of a range, one a line, and waits for more.",
         discussion: """
             A line has the revision, put or delete, the key and the value, with tabs between them. Without a key or \
-            a range it watches all keys. Give several endpoints, and it goes on at another if its node fails.
+            a range it watches all keys. With several endpoints, it continues at another one if its node fails.
 
               \(ProgramName.server) watch config/colour
               \(ProgramName.server) watch --prefix config/ --endpoint :8001,:8002,:8003
@@ -47,7 +47,7 @@ package struct WatchCommand: AsyncParsableCommand {
         guard !previous || format == .json else { throw ValidationError("--previous needs --format json.") }
     }
 
-    /// How far the output is.
+    /// The position of the last printed event.
     private struct Progress: Sendable {
         /// Nil until a stream has begun.
         var eventID: String?
@@ -93,7 +93,7 @@ package struct WatchCommand: AsyncParsableCommand {
             case .done: return
             case .failed(let error): throw error
             case .interrupted(let error, hadBegun: true):
-                StandardError.write(line: "\(ProgramName.server): warning: \(error); the watch goes on")
+                StandardError.write(line: "\(ProgramName.server): warning: \(error); the watch continues")
                 deadline = .now + Self.resumeTimeMax
             case .interrupted(let error, hadBegun: false):
                 guard ContinuousClock.now < deadline else { throw error }

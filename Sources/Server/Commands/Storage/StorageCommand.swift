@@ -1,4 +1,4 @@
-// `Server storage`: looks at the files of stores that are not running. Verification and dumps change nothing; salvage
+// `Server storage`: inspects the files of stores that are not running. Verification and dumps change nothing; salvage
 // writes into a new folder only. The other repairs change the data folder in place.
 package import ArgumentParser
 import Base
@@ -15,7 +15,7 @@ import UserInput
 /// Verifies, dumps and repairs storage files.
 package struct StorageCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "storage", abstract: "Checks, shows and saves the files of a store that is not running.",
+        commandName: "storage", abstract: "Checks, shows and repairs the files of a store that is not running.",
         subcommands: [StorageVerifyCommand.self, StorageDumpCommand.self, StorageRepairCommand.self])
 
     /// Runs an engine call and converts its error to a `CommandError`.
@@ -34,7 +34,7 @@ package struct StorageCommand: ParsableCommand {
 struct StorageDumpCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dump", abstract: "Prints what a storage file holds, as a table.",
-        discussion: "A damaged file is shown up to the damage; the status is 1 then.")
+        discussion: "A damaged file is shown up to the damage, and the exit status is then 1.")
 
     enum FileKind: String, ExpressibleByArgument, CaseIterable {
         case sst, manifest, log, wal
@@ -94,7 +94,7 @@ struct StorageDumpCommand: ParsableCommand {
             ])
         }
         let header = [
-            ("frames end at byte", String(dump.end)), ("file has bytes", String(dump.fileBytes)),
+            ("frames end at byte", String(dump.end)), ("file size in bytes", String(dump.fileBytes)),
             ("frames", String(dump.frames.count + dump.omitted)),
         ]
         try show(header, table, omitted: dump.omitted, fault: dump.fault)
@@ -115,15 +115,20 @@ struct StorageDumpCommand: ParsableCommand {
 /// Salvages a store into a new folder, accepts a replica's loss in place, or rebuilds the registry.
 struct StorageRepairCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "repair", abstract: "Copies what is readable of a damaged store, or accepts what a replica lost.",
+        commandName: "repair", abstract: "Repairs the files of a stopped node, or salvages a damaged store.",
         discussion: """
-            With --salvage the damaged data is only read. The new store can lack writes that were acknowledged, so a \
-            node of a cluster does better to start with an empty folder and catch up from its peers. With \
-            --accept-loss a lone replica that a node refuses goes on with the entries that are left at the front of \
-            its log, and the key-value group with what is left of its store and its log; what is damaged is kept \
-            beside it. A replica that has lost entries and therefore can't vote gets its vote back. With --rebuild \
-            a replica's files are set aside, and the next start fetches it from its peers. With --registry the list \
-            of the groups that a node holds is written anew.
+            --salvage copies the readable data of a damaged store to a new store, and leaves the damaged one \
+            unchanged. The new store can lack acknowledged writes. For a member of a cluster it is better to start \
+            with an empty folder and catch up from its peers.
+
+            --accept-loss puts a replica back into service when no other node can rebuild it. The replica continues \
+            with the entries before the damage in its log. The key-value group continues with the rest of its store \
+            and its log. The damaged files are kept next to the replica. If a replica can't vote because it has lost \
+            entries, it gets its vote back.
+
+            --rebuild sets a replica's files aside. At its next start, the node fetches the replica from its peers.
+
+            --registry writes the list of the node's groups again.
             """)
 
     @Option(help: "The damaged store's folder.", transform: TypedOption.path)
@@ -132,10 +137,12 @@ struct StorageRepairCommand: ParsableCommand {
     @Option(help: "The new store's folder; it must be empty or missing.", transform: TypedOption.path)
     var to: String?
 
-    @Option(name: .customLong("accept-loss"), help: "A refused replica, as the node names it: tt-0, or controller.")
+    @Option(
+        name: .customLong("accept-loss"),
+        help: "The replica whose data loss you accept, as the node's log names it, such as events-0 or controller.")
     var acceptLoss: String?
 
-    @Option(help: "A replica to rebuild from its peers, as the node names it: tt-0, or keyvalue.")
+    @Option(help: "The replica to rebuild from its peers, as the node's log names it, such as events-0 or keyvalue.")
     var rebuild: String?
 
     @Option(
@@ -143,10 +150,10 @@ struct StorageRepairCommand: ParsableCommand {
         transform: TypedValue.word)
     var engine: String?
 
-    @Flag(help: "Write node/raft/registry anew from the state files that are there.")
+    @Flag(help: "Rebuild node/raft/registry from the existing state files.")
     var registry = false
 
-    @Flag(help: "Write what the journal of a crashed node holds to its logs, as its next start would.")
+    @Flag(help: "Replay the journal of a crashed node into its logs, as its next start would.")
     var journal: Bool = false
 
     @Option(
@@ -159,12 +166,13 @@ struct StorageRepairCommand: ParsableCommand {
         guard orders == 1 else {
             throw ValidationError("give one of --salvage, --accept-loss, --rebuild, --registry and --journal.")
         }
-        guard (salvage == nil) == (to == nil) else { throw ValidationError("--salvage and --to belong together.") }
+        guard (salvage == nil) == (to == nil) else { throw ValidationError("give --salvage and --to together.") }
         guard (salvage == nil) == (data != nil) else {
-            throw ValidationError("--data belongs to --accept-loss, --rebuild, --registry and --journal.")
+            throw ValidationError(
+                "--accept-loss, --rebuild, --registry and --journal need --data; --salvage takes none.")
         }
         guard engine == nil || acceptLoss == "keyvalue" else {
-            throw ValidationError("--engine belongs to --accept-loss keyvalue.")
+            throw ValidationError("--engine is only for --accept-loss keyvalue.")
         }
         guard engine == nil || engine.flatMap(StorageEngineKind.init(rawValue:)) != nil else {
             throw ValidationError("--engine is lsm or hashlog.")
@@ -180,7 +188,7 @@ struct StorageRepairCommand: ParsableCommand {
             defer { lock.release() }
             if journal {
                 try JournalRepair.settle(data, fileSystem: disk)
-                StandardOutput.write("the logs hold all that the journal held")
+                StandardOutput.write("the logs now hold all writes of the journal")
             } else if acceptLoss == JournalRepair.name {
                 let damage = try JournalRepair.acceptLoss(in: data, fileSystem: disk)
                 StandardOutput.write(
@@ -216,7 +224,7 @@ struct StorageRepairCommand: ParsableCommand {
     private func accept(_ name: String, _ data: String, _ disk: PosixFileSystem) throws {
         guard let report = try repair(name, data, disk) else {
             StandardOutput.write("\(name) votes again, with the records that it has")
-            StandardOutput.write("start this node; repair another one only if the partition then has no leader")
+            StandardOutput.write("start this node; repair another node only if the partition then has no leader")
             return
         }
         if let lost = report.lostFront {
@@ -233,7 +241,7 @@ struct StorageRepairCommand: ParsableCommand {
             StandardOutput.write(
                 "LOST: the cleaned records at offsets \(lost.lowerBound) to \(lost.upperBound - 1) of \(name)")
         }
-        for kept in report.kept { StandardOutput.write("what is damaged is kept as \(kept)") }
+        for kept in report.kept { StandardOutput.write("the damaged data is kept as \(kept)") }
         StandardOutput.write("\(name) continues after entry \(report.lastIndex)")
     }
 
@@ -259,11 +267,10 @@ struct StorageRepairCommand: ParsableCommand {
             if try GroupRepair.acceptLoss(ofRebuilt: name, in: data, fileSystem: disk) { return nil }
         }
         throw CommandError.failed(
-            "the cluster has \(voters) voters, and \(name) is not on this node alone: start this node and it is "
-                + "rebuilt from the others; if they have lost it too, restore one of them from a backup; if a "
-                + "partition's other replicas never caught up, give it to this node alone with "
-                + "\(ProgramName.server) topics "
-                + "reassign first")
+            "the cluster has \(voters) voters, and \(name) is not on this node alone: start this node, and it rebuilds "
+                + "the replica from the others; if they have lost it too, restore one of them from a backup; if a "
+                + "partition's other replicas never caught up, first assign it to this node alone with "
+                + "\(ProgramName.server) topics reassign")
     }
 
     private func save(_ salvage: String, _ to: String) throws {

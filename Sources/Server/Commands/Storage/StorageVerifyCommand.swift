@@ -14,10 +14,11 @@ struct StorageVerifyCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "verify", abstract: "Checks every checksum of every store and log below a folder.",
         discussion: """
-            Ends with status 1 when something is damaged, or when the files of a node contradict each other. Ends with \
-            status 3 when a log ends with an interrupted write, which opening it would cut off: harmless after a \
-            crash, as none of it was acknowledged. Also ends with 3 when logs lack what the node's journal holds. The \
-            stores must not be open. An index file that opening rebuilds is named, but is no damage.
+            The stores must not be open. The exit status is 1 if something is damaged, or if the files of a node \
+            contradict each other. It is 3 if a log ends with an interrupted write. That is harmless after a crash: \
+            the write was never acknowledged, and the next start removes it. The status is also 3 if logs lack writes \
+            that the node's journal holds. An index file that the next start rebuilds is listed, but does not count as \
+            damage.
             """)
 
     @Argument(help: "The folder; a node's data folder, a single store or a single log.")
@@ -54,10 +55,10 @@ struct StorageVerifyCommand: ParsableCommand {
         let all = "\(files.count) files and \(logs.count) logs"
         guard damaged == 0 else { throw CommandError.failed("\(damaged) of \(all) are damaged") }
         guard contradictions.isEmpty else {
-            throw CommandError.failed("\(contradictions.count) groups hold less than they should")
+            throw CommandError.failed("the node's files have \(contradictions.count) contradictions; see above")
         }
         guard doubts.isEmpty else {
-            throw CommandError.failed("what says who this node is, or which groups it holds, is missing or damaged")
+            throw CommandError.failed("the node's identity file, or its registry of groups, is missing or damaged")
         }
         let torn = logs.count(where: \.isTorn)
         guard torn == 0 else {
@@ -78,8 +79,8 @@ struct StorageVerifyCommand: ParsableCommand {
         guard !unsettled.isEmpty else { return }
         for path in unsettled { StandardOutput.write("\(path) lacks bytes that the journal holds") }
         throw CommandError.torn(
-            "\(unsettled.count) logs are not up to the journal; start the node, or run \(ProgramName.server) storage "
-                + "repair --journal --data \(directory.shellWord), and verify again")
+            "\(unsettled.count) logs lack writes that the journal holds; start the node, or run "
+                + "\(ProgramName.server) storage repair --journal --data \(directory.shellWord), and verify again")
     }
 
     private func show(_ files: [FileReport], _ logs: [SegmentedLog.Verification]) {

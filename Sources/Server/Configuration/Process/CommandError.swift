@@ -1,4 +1,4 @@
-// The error of a `Server` command: an exit status, and one sentence that names the problem and often the remedy.
+// The error of a `Server` command: an exit status, and a one-line message that names the problem and often the remedy.
 
 /// A command that failed.
 package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -21,7 +21,7 @@ package struct CommandError: Error, Hashable, Sendable, CustomStringConvertible 
     }
 
     package var kind: Kind
-    /// One sentence, without a full stop.
+    /// The message: one line, without a full stop.
     package var description: String
 
     package static func usage(_ message: String) -> CommandError {

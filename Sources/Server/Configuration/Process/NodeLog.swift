@@ -5,7 +5,7 @@ import Foundation
 package import Logging
 import Synchronization
 
-/// How lines look.
+/// The format of log lines.
 package enum LogFormat: String, Sendable, CaseIterable {
     /// `2026-12-19T23:30:00+0000 info strata: node=node1 [Server] node is running`
     case text

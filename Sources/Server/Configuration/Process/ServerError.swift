@@ -1,4 +1,4 @@
-// Why a Server could not start or had to stop: one sentence that names the thing and the remedy, exit status 1.
+// Why a node could not start or had to stop. The message names the problem and the remedy. The exit status is 1.
 
 package enum ServerError: Error, Sendable, CustomStringConvertible {
     case dataFolder(String, String)
@@ -12,7 +12,7 @@ package enum ServerError: Error, Sendable, CustomStringConvertible {
         case .configuration(let why): why
         case .refused(let why): why
         case .storageFailed(let why):
-            "the node's storage failed and it stops rather than guess what is on disk: \(why)"
+            "the node's storage failed, and the node stops because the state of its files is unknown: \(why)"
         }
     }
 }

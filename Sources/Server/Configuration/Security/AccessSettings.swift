@@ -1,4 +1,4 @@
-// What a node is told about authentication, the audit log and rates. A node must never require credentials while it
+// A node's settings for authentication, the audit log and rate limits. A node must never require credentials while it
 // still accepts them in plain text.
 
 /// Whether callers must say who they are. A running cluster goes through the modes in this order.
@@ -12,7 +12,7 @@ package enum AuthMode: String, CaseIterable, Sendable {
 
 /// The values of ``Setting/ofAccess``.
 package struct AccessSettings: Sendable {
-    /// What one node, client or user may use in a second; 0 for no limit.
+    /// The requests and bytes per second that one node, client or user may use; 0 for no limit.
     package struct Rate: Hashable, Sendable {
         package var requests: UInt64
         package var bytes: UInt64
@@ -24,7 +24,7 @@ package struct AccessSettings: Sendable {
     }
 
     package var mode: AuthMode
-    /// The mode is `off` although nobody has asked for that.
+    /// Whether the mode is `off` only because `--auth-mode` was not given.
     package private(set) var isOffByDefault = false
     /// Holds the one-time token for the first administrator; nil if the node makes one.
     package var bootstrapFile: String?

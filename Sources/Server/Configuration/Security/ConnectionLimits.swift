@@ -1,6 +1,6 @@
 // The bounds of accepted connections. An unauthenticated connection is a connection that has not proved anything yet:
 // its TLS handshake is not done, or the node is secured and has seen no good credentials on it. Unauthenticated
-// connections have bounds of their own, because they must never use up the room of clients and peers.
+// connections have bounds of their own, because they must never crowd out clients and peers.
 package import NIOCore
 
 /// Limits of all listeners of a node together.
@@ -33,13 +33,13 @@ package struct ConnectionLimits: Hashable, Sendable {
     package static let smallMemoryBytes: Int = 1 << 30
     /// On such a node, each buffer of a socket gets the node's memory divided by this. Linux doubles that size.
     package static let socketShares: Int = 4096
-    /// A smaller buffer does not hold two of loopback's packets.
+    /// The smallest socket buffer. A smaller one does not hold two loopback packets.
     package static let socketBytesMin: Int = 64 << 10
 
     /// The most connections of clients; 0: no limit. At the limit, an unauthenticated connection is closed in favor of
     /// the new one, if there is any. The peer port does not count, nor do nodes with a certificate on the gRPC port.
     package var connectionsMax: Int
-    /// The same from one IP address.
+    /// The most connections from one IP address; 0: no limit.
     package var clientConnectionsMax: Int
     /// The most unauthenticated connections that have sent nothing, and so have no TLS state. For one more, the address
     /// with the most of them loses its oldest.

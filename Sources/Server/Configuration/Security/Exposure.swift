@@ -3,7 +3,7 @@
 import NIOCore
 package import Telemetry
 
-/// What `/status` and the metrics say about a node's security.
+/// A node's security settings, as `/status` and the metrics report them.
 package struct Exposure: Hashable, Sendable {
     /// Nil without TLS.
     package let tls: TLSMode?
@@ -42,7 +42,7 @@ extension ServerConfiguration {
                 tls == nil
                 ? "--tls-certificate, --tls-key and --tls-authority" : "--tls-mode require and --auth-mode require"
             throw .configuration(
-                "\(setting.flag) \(address) is beyond loopback, and anybody who reaches it would own the cluster; "
+                "\(setting.flag) \(address) is beyond loopback, and anybody who reaches it would control the cluster; "
                     + "give \(remedy) (Docs/Run/Security.md), or accept that with --insecure-listen")
         }
     }

@@ -1,5 +1,5 @@
-// What a node is told about TLS: three files and a mode. Half of a configuration must never pass as none: a node that
-// overlooks a missing key would serve in plain text.
+// A node's TLS settings: three files and a mode. An incomplete set must be an error, and never mean "no TLS": a node
+// that ignored a missing key would serve in plain text.
 
 /// Whether a node with certificates still speaks plain text. A running cluster goes through the modes in this order.
 package enum TLSMode: String, CaseIterable, Sendable {
@@ -29,7 +29,8 @@ extension TLSSettings {
         if paths.isEmpty, mode == nil { return nil }
         guard paths.count == files.count else {
             let missing = try files.filter { try text($0) == nil }.map(\.flag).joined(separator: " and ")
-            throw ServerError.configuration("TLS needs \(missing) too; Scripts/dev-certs makes files for a trial")
+            throw ServerError.configuration(
+                "TLS needs \(missing) too; Scripts/dev-certs makes certificates for testing")
         }
         self.init(certificate: paths[0], key: paths[1], authority: paths[2], mode: mode ?? .require)
     }

@@ -161,7 +161,7 @@ const membersView = () => [
         ...[member.leads, member.votesIn, member.learnsIn, member.behind].map(count)]),
       ...(state.cluster?.applicants ?? []).map(name => [name, badge('asks to join')]),
       ...state.live.removed.map(name => [name, badge('removed', 'warning')])], 'The cluster has not formed yet.'),
-  table('Raft groups', `As ${state.live.node} knows them`, ['Group', 'Leader', '#Term', 'Voters', 'Learners'],
+  table('Raft groups', `As seen from ${state.live.node}`, ['Group', 'Leader', '#Term', 'Voters', 'Learners'],
     raftGroups().map(group => [group.group, leaderOf(group), count(group.term),
       [group.voters.join(', '), ' ', group.isJoint && badge('changing')],
       group.learners.join(', ') || '–']), 'None.'),
@@ -190,7 +190,7 @@ const topicCards = topic => [
   card(`Settings of ${topic.name}`, '', facts([['replicas', topic.replicas || 'on every member'],
     ...topic.settings.map(({name, value, isDefault}) => [name, [value, isDefault && box('span.note', ' default')]])])),
   recordsCard(topic),
-  table(`Partitions of ${topic.name}`, 'Choose one for its records. Terms and offsets are those of this node.',
+  table(`Partitions of ${topic.name}`, 'Choose one to see its records. Terms and offsets are those of this node.',
     ['Partition', 'Leader', 'Replicas', '#Term', '#Start', '#End',
       ...isCompacted(topic) ? ['#Cleaned to', '#Left to clean'] : []],
     topic.details.map(partition => [button(partition.number, 'records', partition.number, 'link'), leaderOf(partition),
@@ -239,7 +239,7 @@ function keysView() {
       ['Time', 'Change', 'Key', 'Value', '#Revision'], state.keyChanges.map(([time, change]) => [clock(time), ...change
         ? [badge(change.type === 'put' ? 'written' : 'deleted'), bytesOf(change, 'key'), shortened(change),
           count(change.modRevision)] : [badge('changes were missed', 'warning')]]), 'No key has changed yet.'),
-    table('Keys', list?.note ?? 'As this node has applied them; the leader may be ahead.',
+    table('Keys', list?.note ?? 'The keys as this node has applied them; the leader may be ahead.',
       ['Key', 'Value', '#Size', '#Revision', 'Expires (UTC)', ...mayChange ? ['Change'] : []],
       state.problems.keys && !list ? [] : list?.records.map(record =>
         [bytesOf(record, 'key'), shortened(record), size(record.bytes), count(record.modRevision),
@@ -432,11 +432,11 @@ async function readKeys() {
     if (error.status !== 400 && error.status !== 503) throw error;
     // Revisions need a cluster that is upgraded, and at times a majority.
     const {keys, next} = await read(`/console/keys?prefix=${query(prefix)}&from=${cursor}`);
-    return {records: keys, next, note: `As this node has them, without revisions: ${error.message}.`};
+    return {records: keys, next, note: `The keys as this node has them, without revisions: ${error.message}.`};
   }
 }
 
-// Lists the changes behind `watch.id`, and resumes there if the stream breaks.
+// Lists the changes after `watch.id`, and resumes there if the stream breaks.
 async function followKeys(watch) {
   for (; state.watch === watch; await sleep(1000)) {
     try {
@@ -551,7 +551,7 @@ const field = (label, name, attributes) => box('label', label, element('input', 
 const choice = (label, name, options) =>
   box('label', label, element('select', {name}, options.map(option => box('option', option))));
 
-// Nothing is sent before the person confirms. `send` returns the sentence that reports success.
+// Nothing is sent before the person confirms. `send` returns the message that reports success.
 function confirmChange(question, effect, fields, send) {
   show('#question', question);
   show('#effect', effect);
@@ -592,7 +592,7 @@ function valueFields(record) {
   const area = element('textarea', {name: isText ? 'value' : 'valueBase64', rows: 6, spellcheck: false});
   area.value = isText ? record.value : btoa(Array.from(bytesIn(record), byte => String.fromCharCode(byte)).join(''));
   return [box('label', isText ? 'Value' : 'Value, as base64', area),
-    box('label', 'Time to live: such as 30s or 2h; keep; empty for none',
+    box('label', 'Time to live: such as 30s or 2h, keep for the current one, or empty for none',
       element('input', {name: 'ttl', value: record.expires == null ? '' : 'keep', autocomplete: 'off'}))];
 }
 const putOf = ({value, valueBase64, ttl}) => ({op: 'put', value, valueBase64, ttl: ttl.trim() || undefined});
@@ -650,7 +650,7 @@ const ACTIONS = {
   addMember: () => confirmChange('Add a member?',
     'Start the new node with --join first. It receives a copy of the data, and a voter changes the majority.',
     [field('Name', 'name', {value: state.cluster.applicants[0] ?? ''}), choice('Role', 'role', ['voter', 'learner'])],
-    body => call('/cluster/members', body).then(() => `${body.name} is declared a ${body.role}.`)),
+    body => call('/cluster/members', body).then(() => `${body.name} is being added as a ${body.role}.`)),
   moveLeaders: () => confirmChange('Move leaders?', 'Writes to a group wait for a moment while its leader changes.',
     [choice('Raft group', 'group', ['all', ...raftGroups().map(group => group.group)]),
       choice('New leader', 'to', members().filter(member => member.role === 'voter').map(member => member.name))],
