@@ -23,7 +23,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
     @Option(help: "Folder for results.", typed: TypedOption.path)
     var results: String = "Results"
 
-    @Option(help: "A word to find the run by.")
+    @Option(help: "A name by which to find the run later.")
     var name: String?
 
     @Flag(help: "Write no result files.")

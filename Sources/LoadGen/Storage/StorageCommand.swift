@@ -120,7 +120,7 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
     @Option(help: "Folder for results.", typed: TypedOption.path)
     package var results: String = "Results"
 
-    @Option(help: "A word to find the run by.")
+    @Option(help: "A name by which to find the run later.")
     package var name: String?
 
     @Flag(help: "Write no result files.")

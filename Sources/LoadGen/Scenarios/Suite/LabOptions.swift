@@ -97,7 +97,7 @@ package struct LabOptions: ParsableArguments {
     @Option(help: "Folder for results.", typed: TypedOption.path)
     package var results: String = "Results"
 
-    @Option(help: "A word to find the run by.")
+    @Option(help: "A name by which to find the run later.")
     package var name: String?
 
     @Option(help: "The style of the progress display on standard error.")
