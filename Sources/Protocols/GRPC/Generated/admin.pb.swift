@@ -57,7 +57,7 @@ public nonisolated struct Strata_V1_AddPartitionsRequest: Sendable {
 
   public var name: String = String()
 
-  /// Of all partitions afterwards.
+  /// The number of partitions that the topic has afterwards.
   public var count: UInt32 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()
@@ -241,7 +241,7 @@ public nonisolated struct Strata_V1_DescribeNodeResponse: Sendable {
   // `Message` and `Message+*Additions` files in the SwiftProtobuf library for
   // methods supported on all messages.
 
-  /// Of the program.
+  /// The version of the program.
   public var version: String = String()
 
   public var groups: [Strata_V1_GroupPosition] = []
@@ -249,7 +249,7 @@ public nonisolated struct Strata_V1_DescribeNodeResponse: Sendable {
   /// Its clock, in milliseconds since 1970.
   public var timeMs: Int64 = 0
 
-  /// What the program was built from; empty when unknown.
+  /// The commit that the program was built from; empty when unknown.
   public var commit: String = String()
 
   /// Where its listeners are reached: grpc, http and resp, each host:port. Those that lead nowhere are left out.
@@ -344,7 +344,7 @@ public nonisolated struct Strata_V1_Excerpt: Sendable {
 
   public var head: Data = Data()
 
-  /// Of the whole.
+  /// The size of the whole key, value or name, in bytes.
   public var size: UInt64 = 0
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()

@@ -317,7 +317,7 @@ public nonisolated struct Strata_V1_CreateTopicRequest: Sendable {
   /// 0 means 3, or as many as there are voting members.
   public var replicationFactor: UInt32 = 0
 
-  /// By name, as in Docs/Topics.md.
+  /// By name, as in Docs/Use/Topics.md.
   public var settings: Dictionary<String,String> = [:]
 
   public var unknownFields = SwiftProtobuf.UnknownStorage()

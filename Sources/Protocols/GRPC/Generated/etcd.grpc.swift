@@ -1,5 +1,5 @@
 /// The part of etcd's v3 API that Strata serves. Names and numbers are etcd's, so that its clients need no change.
-/// Docs/Etcd.md says where the two differ.
+/// Docs/Use/Etcd.md says where the two differ.
 
 // DO NOT EDIT.
 // swift-format-ignore-file

@@ -9,7 +9,7 @@
 //   https://github.com/apple/swift-protobuf/
 
 /// The part of etcd's v3 API that Strata serves. Names and numbers are etcd's, so that its clients need no change.
-/// Docs/Etcd.md says where the two differ.
+/// Docs/Use/Etcd.md says where the two differ.
 
 #if canImport(FoundationEssentials)
 public import FoundationEssentials
@@ -1298,7 +1298,7 @@ public nonisolated struct Etcdserverpb_HashKVResponse: Sendable {
   /// Clears the value of `header`. Subsequent reads from it will return its default value.
   public mutating func clearHeader() {self._header = nil}
 
-  /// Of all records as they were at the revision.
+  /// The hash of all records as they were at the revision.
   public var hash: UInt32 = 0
 
   /// The oldest readable revision; -1 if the history is whole.

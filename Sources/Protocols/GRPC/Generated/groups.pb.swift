@@ -278,7 +278,7 @@ public nonisolated struct Strata_V1_GroupHeartbeatRequest: Sendable {
   /// 0 joins; then what the last response said.
   public var memberEpoch: Int32 = 0
 
-  /// Of a static member: the same after a restart.
+  /// The id of a static member, which stays the same after a restart.
   public var instanceID: String {
     get {_instanceID ?? String()}
     set {_instanceID = newValue}
@@ -444,7 +444,7 @@ public nonisolated struct Strata_V1_GroupOffset: Sendable {
 
   public var partition: UInt32 = 0
 
-  /// Of the next record to read.
+  /// The offset of the next record to read.
   public var offset: UInt64 = 0
 
   /// A text that is kept beside the offset.

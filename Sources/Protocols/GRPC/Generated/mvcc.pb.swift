@@ -62,7 +62,7 @@ public nonisolated struct Mvccpb_Event: Sendable {
 
   public var type: Mvccpb_Event.EventType = .put
 
-  /// Of a deletion, only the key and the revision.
+  /// A deletion has only the key and the revision.
   public var kv: Mvccpb_KeyValue {
     get {_kv ?? Mvccpb_KeyValue()}
     set {_kv = newValue}
