@@ -1,14 +1,10 @@
-"""The four figures of the suite, and the part of the README that leads with them."""
-import re
+"""The four figures of the suite."""
 import statistics
 
-from . import comparisons, peers, sources, tails
-from .questions import QUESTIONS, longest_wait, processor_time
+from . import sources, tails
+from .questions import longest_wait, processor_time
 from .results import Document, Published, Result, ResultError
 from .text import joined, milliseconds, number, table
-
-BEGIN: str = "<!-- Scripts/performance writes the headline figures from here. -->"
-END: str = "<!-- End of the headline figures. -->"
 
 
 def scenario(run: Document, name: str) -> Document:
@@ -58,36 +54,3 @@ def section(published: Published) -> list[str]:
         f"{milliseconds(run['floor']['p50_seconds'])} for an append with `fdatasync`. "
         f"After all nodes were killed, LoadGen read back {checked['keys_checked']:,} keys and "
         f"{checked['records_checked']:,} records; {checked['keys_lost'] + checked['records_lost']} were lost."]
-
-
-def choice(heading: str, result: Result) -> list[str]:
-    """LoadGen's choices, and for each load the rate and every other proven difference."""
-    choices: list[str] = re.findall(r"(?:Use|But|Choose) .*?\.(?= |$)", result.document["conclusion"])
-    rows: list[Document] = comparisons.main_rows(comparisons.side_rows(result))
-    sides: dict[str, list[Document]] = comparisons.by_side(rows)
-
-    def findings(load: str, own: list[Document]) -> str:
-        return "; ".join(
-            row["finding"] if comparisons.is_primary(row)
-            else f"{row['row'].removeprefix(load).strip()}: {row['finding'].split(' (')[0]}"
-            for row in own if row.get("load") == load)
-
-    return [" ".join([f"**{heading}**", *choices]),
-            table("|".join(["load", *(f"{side} against {rows[0]['baseline_side']}" for side in sides)]), [
-                [load["purpose"], *(findings(load["name"], own) for own in sides.values())]
-                for load in result.document.get("loads", [])])]
-
-
-def readme(text: str, published: Published) -> str:
-    blocks: list[str] = []
-    if any(name in published for name in QUESTIONS["stages"].folders):
-        blocks.append(f"![{QUESTIONS['stages'].description}](Docs/Images/performance-stages.svg)")
-    blocks += [figures(published) if "headline" in published else sources.missing(["headline"], published),
-               sources.measured(list(published.values()))]
-    for name in ("backends", "allocators"):
-        blocks += choice(QUESTIONS[name].heading, published[name]) if name in published else []
-    text, count = re.subn(f"{re.escape(BEGIN)}.*{re.escape(END)}",
-                          lambda _: joined([BEGIN, *blocks, *peers.lines(published), END]), text, flags=re.S)
-    if count != 1:
-        raise ResultError(f"README.md has no place for the figures; put back the lines {BEGIN} and {END}")
-    return text

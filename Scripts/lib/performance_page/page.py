@@ -1,7 +1,7 @@
 """Writes the pages of figures, their pictures and the README's headline from the published results alone."""
 import pathlib
 
-from . import comparisons, headline, peers, sources, tails
+from . import comparisons, headline, peers, readme, sources, tails
 from .plan import CHOICES, PLAN
 from .questions import QUESTIONS, Answer, processor_time
 from .results import Document, Published, load
@@ -88,7 +88,7 @@ def documents(root: pathlib.Path) -> dict[pathlib.Path, str]:
     """The text that each file must have."""
     published: Published = results_below(root)
     files: dict[pathlib.Path, str] = {
-        root / "README.md": headline.readme((root / "README.md").read_text(encoding="utf-8"), published)}
+        root / "README.md": readme.written((root / "README.md").read_text(encoding="utf-8"), published)}
     for path, write in (("Docs/Measure/Performance.md", performance), ("Docs/Measure/PeerPerformance.md", peers.page)):
         blocks, pictures = write(published)
         files[root / path] = joined([NOTICE, *blocks]) + "\n"

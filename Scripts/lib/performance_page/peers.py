@@ -20,30 +20,28 @@ class Kind:
     title: str
     protocol: str
     load: str
-    # Follows a row's name in the README, where all pairs with one peer share a line.
+    # Tells this pair's load from others in the README, where all pairs with one peer share a paragraph.
     remark: str = ""
 
 
 KEYS: str = "64 clients put and get values of 256 B."
-# The results of this commit have another load for `get` than Docs/Internals/Lab.md describes.
-EARLIER_COMMIT: str = "31091d97"
-EARLIER_GET: str = "Here `get` read the keys that `put` had written, at most 200,000; today it has 20,000 of its own."
 APPENDS: str = "64 clients append records of 100 B, each on its own connection or all on one."
 ETCD: str = "etcd's API on both"
 LIBRARIES: str = "none: no server"
 KINDS: tuple[Kind, ...] = (
     Kind(r"kv Redis by RESP, (\w+ nodes?), fsync: ", r"{peer}: keys, \1", "RESP on both",
          f"{KEYS} Both sync each write before they answer."),
-    Kind(r"etcd API calls: ", "etcd: calls", ETCD, "64 clients call three nodes, with values of 256 B."),
+    Kind(r"etcd API calls: ", "etcd: calls", ETCD, "64 clients call three nodes, with values of 256 B.",
+         "64 clients"),
     Kind(r"etcd API watch: ", "etcd: watches", ETCD,
          "1,000 watchers follow the same keys. `paced` has 25 writes a second, and `events` is a burst of writes.",
-         " with 1,000 watchers"),
+         "1,000 watchers"),
     Kind(r"etcd API kubernetes: ", "etcd: a load like Kubernetes's", ETCD,
          "Clients update values of 2 KiB by compare-and-set, beside paged lists and 100 watchers.",
-         " under a load like Kubernetes's"),
+         "a load like Kubernetes's"),
     Kind(r"kv etcd by (gRPC|HTTP), (\w+ nodes?), fsync: ", r"etcd: keys by each one's own \1 calls, \2",
          "**not the same**: etcd's API, Strata's own",
-         f"{KEYS} An unchanged client of etcd gets the figures of *etcd: calls* instead.", " by our own gRPC calls"),
+         f"{KEYS} An unchanged client of etcd gets the figures of *etcd: calls* instead.", "each system's own calls"),
     Kind(r"log Redis Streams, (\w+ nodes?), fsync: ", r"{peer}: appends, \1", "**not the same**: RESP, gRPC",
          f"{APPENDS} Both sync before they answer."),
     Kind(r"log NATS JetStream, (\w+ nodes?), fsync: ", r"NATS with fsync: appends, \1", "**not the same**: NATS, gRPC",
@@ -53,9 +51,9 @@ KINDS: tuple[Kind, ...] = (
          f"{APPENDS} NATS answers from the page cache, as it does by default, while Strata syncs."),
     Kind(r"storage large: ", "RocksDB: more data than the memory budget", LIBRARIES,
          "The data is ten times the engines' memory budget. `written` is the write amplification.",
-         " with more data than the memory budget"),
+         "data beyond its memory budget"),
     Kind(r"storage ([\w-]+): ", r"RocksDB: \1", LIBRARIES,
-         "Both engines run db_bench's verbs on data that fits in memory."),
+         "Both engines run db_bench's verbs on data that fits in memory.", "data that fits in memory"),
     Kind(r"io ", "fio: the disk", LIBRARIES, "fio shows what the disk can do, with blocks of 4 KiB and one thread."),
 )
 # The versions in LoadGen's notes, by the first word of a pair's baseline.
@@ -118,25 +116,6 @@ def summary(found: list[Pair]) -> str:
          str(sum(not comparisons.differs(row) for row in pair.rows.values()))] for pair in found])
 
 
-def lines(published: Published) -> list[str]:
-    """For the README: a line for each peer, with the rates that Strata wins, and every row that it loses."""
-    by_peer: dict[str, dict[str, Document]] = {}
-    for pair in pairs([published[name] for name in CHOICES["peers"] if name in published]):
-        by_peer.setdefault(pair.title.split(":")[0], {}).update(
-            {name.split(",")[0] + pair.kind.remark: row for name, row in pair.rows.items()})
-    cells: list[list[str]] = []
-    for peer, rows in by_peer.items():
-        speeds = sorted((row["ratio"], name) for name, row in rows.items() if row["quantity"] == "ops/s")
-        wins: list[str] = [f"{ratio:.1f}× in {name}" for ratio, name in speeds if rows[name]["verdict"] == "better"]
-        losses = [f"{name}: {row['finding'].split(' (')[0]}" for name, row in rows.items() if row["verdict"] == "worse"]
-        won: str = f"{len(wins)} rates, from {wins[0]} to {wins[-1]}" if len(wins) > 2 else ", ".join(wins)
-        cells.append([peer, won or "–", ", ".join(name for _, name in speeds if not comparisons.differs(rows[name]))
-                      or "–", "; ".join(losses) or "–"])
-    return ["**How does it compare?** Each pair ran in turn under the same load. Strata's servers always sync, and "
-            "appends use each system's own protocol. Apache Kafka was not measured.",
-            table("against|Strata is faster|no clear difference in the rate|Strata loses", cells)] if cells else []
-
-
 def version(pair: Pair) -> str:
     notes: str = "\n".join(pair.result.document["notes"])
     found: re.Match[str] | None = re.search(VERSIONS[pair.peer], notes)
@@ -146,10 +125,8 @@ def version(pair: Pair) -> str:
 
 def details(pair: Pair) -> list[str]:
     marks: dict[str, str] = {"better": "win: ", "worse": "**loss**: "}
-    is_earlier: bool = pair.result.commit == EARLIER_COMMIT and pair.kind.load.startswith(KEYS)
-    load: str = f"{pair.kind.load} {EARLIER_GET}" if is_earlier else pair.kind.load
     return [
-        f"### {pair.title}", f"{load} Measured with {version(pair)}.",
+        f"### {pair.title}", f"{pair.kind.load} Measured with {version(pair)}.",
         table(f"row|protocol|#{pair.peer}|#Strata|Strata is", [
             [name, pair.kind.protocol.split(":")[0], *comparisons.medians(row),
              marks.get(row["verdict"], "") + comparisons.finding(row)] for name, row in pair.rows.items()])]

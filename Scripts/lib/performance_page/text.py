@@ -33,10 +33,11 @@ def table(head: str, rows: list[list[str]]) -> str:
     return "\n".join(text)
 
 
-def wrapped(paragraph: str) -> str:
-    """Breaks no link and no code span. textwrap keeps the no-break spaces that stand in for their spaces."""
-    guarded: str = re.sub(r"\[.*?\]|`.*?`", lambda found: found[0].replace(" ", "\xa0"), paragraph)
-    return textwrap.fill(guarded, COLUMNS, break_long_words=False, break_on_hyphens=False).replace("\xa0", " ")
+def wrapped(paragraph: str, indent: str = "") -> str:
+    """Breaks no link, code span or percentage. textwrap keeps the no-break spaces that stand in for their spaces."""
+    guarded: str = re.sub(r"\[.*?\]|`.*?`|\d %", lambda found: found[0].replace(" ", "\xa0"), paragraph)
+    return textwrap.fill(guarded, COLUMNS, subsequent_indent=indent, break_long_words=False,
+                         break_on_hyphens=False).replace("\xa0", " ")
 
 
 def joined(blocks: list[str]) -> str:
