@@ -4,7 +4,7 @@ import statistics
 from . import sources, tails
 from .questions import longest_wait, processor_time
 from .results import Document, Published, Result, ResultError
-from .text import joined, milliseconds, number, table
+from .text import milliseconds, number, table
 
 
 def scenario(run: Document, name: str) -> Document:

@@ -1,5 +1,5 @@
-// The console's paths; Docs/Run/Console.md lists them. For members and leaders the page uses `/cluster`, as the command
-// line does. A route must never show or change more than the caller could through another front end.
+// The console's paths; Docs/Internals/Internals.md lists them. For members and leaders the page uses `/cluster`, as the
+// command line does. A route must never show or change more than the caller could through another front end.
 import AccessControl
 import Broker
 import Cluster

@@ -1,5 +1,5 @@
-// DescribeLogDirs, which each node answers about its own replicas, and DescribeProducers, which a partition's leader
-// answers. As in Kafka, the first needs a permission for the cluster, and the second the permission to read the topic.
+// DescribeLogDirs and DescribeProducers, which each node answers about its own replicas. As in Kafka, the first needs a
+// permission for the cluster, and the second the permission to read the topic.
 import Broker
 import Cluster
 import FrontEndKit
