@@ -80,9 +80,7 @@ struct LockQueue: Sendable {
         }
     }
 
-    private var keyLoss: ClientError {
-        .lost("the lock '\(name)' is lost, because this client's key was deleted or changed")
-    }
+    private var keyLoss: ClientError { .lost("'\(name)' is lost, because this client's key was deleted or changed") }
 
     /// The contenders' keys, oldest first. Keys without a lease and those of locks with longer names are no contenders.
     private func contenders(keysOnly: Bool) async throws -> ([StoredKey], revision: UInt64) {

@@ -90,7 +90,7 @@ struct IngestPlan: Sendable {
         let until =
             readers == 0 ? "it is acknowledged" : readers == 1 ? "a reader has it" : "\(readers) readers have it"
         var title = parts.joined(separator: ", ")
-        title += isPaced ? "; latency is from when a batch is due until \(until)" : "; latency is per batch"
+        title += isPaced ? "; latency is from when a batch is due until \(until)" : "; latency is a batch's"
         if !isPaced, readers > 0 { title += ", until \(until)" }
         if isExisting { title += "; to an existing topic, not read back" }
         if let replicas { title += "; replicas: \(replicas)" }

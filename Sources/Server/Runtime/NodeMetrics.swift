@@ -113,7 +113,7 @@ package final class NodeMetrics: Sendable {
             ("strata_groups_led", "Groups that this node leads.", Double(statuses.count { $0.role == .leader })),
             ("strata_groups_leaderless", "Groups without a known leader.", Double(statuses.count { $0.leader == nil })),
             (
-                "strata_commit_lag_max", "The largest number of uncommitted entries in any group.",
+                "strata_commit_lag_max", "The most entries of any group that are not known to be committed.",
                 Double(commitLag)
             ),
             (

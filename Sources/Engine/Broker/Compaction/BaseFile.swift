@@ -76,7 +76,7 @@ struct BaseFile: Hashable, Sendable {
         opened.blocks = try Self.blocks(in: file)
         guard try onDisk({ () throws(FileIOError) in try file.size() }) == byteCount,
             opened.blocks.last?.endOffset == offsets.upperBound
-        else { throw Self.damage("the file does not match the manifest: it was replaced", file.path) }
+        else { throw Self.damage("the file was replaced by another one", file.path) }
         return opened
     }
 

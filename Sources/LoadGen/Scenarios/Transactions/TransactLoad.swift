@@ -34,11 +34,10 @@ struct TransactPlan: Hashable, Sendable {
     var text: String {
         let size = records.map { NumberText.counted($0, "record") }
         guard isTransactional else {
-            return "no transactions"
-                + (size.map { ", \($0) at a time; latency is per group of records" } ?? "; latency is per batch")
+            return "no transactions" + (size.map { ", \($0) at a time; latency is theirs" } ?? "; latency is a batch's")
         }
         return (size.map { "transactions of \($0)" } ?? "a commit every \(commitMilliseconds) ms")
-            + ", \(abortPercent) % aborted; latency is per transaction"
+            + ", \(abortPercent) % aborted; latency is a transaction's"
     }
 }
 
