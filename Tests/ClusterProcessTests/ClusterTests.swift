@@ -130,7 +130,7 @@ extension ProcessTests {
                 _ = try others[number % 2].set("key\(number)", "value")
                 return victim.program?.isRunning == false
             }
-            #expect(victim.log.contains("fault sync-failure=40"), "\(victim.log)")
+            #expect(victim.log.contains("injected fault: sync-failure=40"), "\(victim.log)")
             try others[0].put("after", "it")
         }
 

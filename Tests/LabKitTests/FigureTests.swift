@@ -133,7 +133,7 @@ import Testing
         (report.suite, report.curve) = ("sweep", curve)
         let rows = RunPage.render(report).split(separator: "\n").filter { $0.hasPrefix("<tr><td>") }
         try #require(rows.count == 2)
-        #expect(rows[0].hasPrefix("<tr><td>300</td><td>299</td>") && rows[0].contains("kept</span>: the knee"))
+        #expect(rows[0].hasPrefix("<tr><td>300</td><td>299</td>") && rows[0].contains("met</span>: the knee"))
         #expect(rows[1].contains("bold\">missed</span>: p99&lt;10ms: found 12 ms"))
     }
 }

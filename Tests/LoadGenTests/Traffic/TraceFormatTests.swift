@@ -80,7 +80,7 @@ struct TraceFile {
             ])
         let said = try file.plan().summary().sentences.joined(separator: " ")
         for part in [
-            "Not replayed: AUTH ×1, EVAL ×1, FLUSHALL ×1.", "deletions: SET ×1.", "Line 10 is cut", "place: 1.",
+            "Not replayed: AUTH ×1, EVAL ×1, FLUSHALL ×1.", "deletions: SET ×1.", "Line 10 is cut", "file order: 1.",
         ] {
             #expect(said.contains(part))
         }
