@@ -22,6 +22,8 @@ SUBJECTS: dict[str, str] = {
     "NATS with fsync": "**NATS JetStream**, three nodes",
     "NATS without fsync": "**NATS JetStream without sync**, three nodes",
     "RocksDB": "**RocksDB**, against Strata's storage engine alone"}
+# More wins against one peer become a range.
+NAMED_WINS_MAX: int = 2
 # LoadGen's names of operations, and the README's.
 OPERATIONS: dict[str, str] = {
     "put": "writes", "get": "reads", "append": "appends on many connections",
@@ -41,17 +43,25 @@ def amount(row: Document) -> str:
     return (found[1] or f"{found[2]} times") if found else str(row["finding"])
 
 
-def wins(rates: list[Document]) -> str:
-    """How many of the rates Strata wins and by how much, and how many show no difference."""
-    ratios: list[float] = sorted(row["ratio"] for row in rates if row["verdict"] == "better")
-    factors: str = " to ".join(dict.fromkeys(f"{ratio:.1f}" for ratio in ratios[:1] + ratios[-1:]))
-    if ratios and len(ratios) == len(rates):
-        share: str = {1: "the one load", 2: "both loads"}.get(len(rates), f"all {len(rates)} loads")
-        return f"Strata is {factors} times as fast in {share}."
-    sentences: list[str] = [f"Strata is {factors} times as fast in {len(ratios)} of {len(rates)} loads."]
-    if even := sum(not comparisons.differs(row) for row in rates):
-        sentences.append(f"The rates show no clear difference in {even} of {len(rates)} loads.")
-    return " ".join(sentences if ratios else sentences[1:])
+def load_name(operation: str, pair: peers.Pair) -> str:
+    return " with ".join(filter(None, [OPERATIONS.get(operation, operation), pair.kind.remark])) or "its load"
+
+
+def wins(pairs: list[peers.Pair]) -> list[str]:
+    """Sentences on the rates that Strata wins, and on those that show no difference."""
+    rates: list[tuple[str, Document]] = [
+        (load_name(name, pair), row) for pair in pairs for name, row in pair.rows.items() if row["quantity"] == "ops/s"]
+    won: list[tuple[str, Document]] = [(load, row) for load, row in rates if row["verdict"] == "better"]
+    sentences: list[str] = []
+    if len(won) > NAMED_WINS_MAX:
+        ratios: list[float] = [row["ratio"] for _, row in won]
+        share: str = "all" if len(won) == len(rates) else f"{len(won)} of"
+        sentences.append(f"It is {min(ratios):.1f} to {max(ratios):.1f} times as fast in {share} {len(rates)} loads.")
+    elif won:
+        sentences.append(f"It is faster for {listed([f'{load} ({amount(row)})' for load, row in won])}.")
+    if even := [load for load, row in rates if not comparisons.differs(row)]:
+        sentences.append(f"There is no clear difference for {listed(even)}.")
+    return sentences
 
 
 def losses(pairs: list[peers.Pair]) -> list[str]:
@@ -63,10 +73,8 @@ def losses(pairs: list[peers.Pair]) -> list[str]:
                 continue
             match, sentence = next((match, text) for pattern, text in LOSSES if (match := re.fullmatch(pattern, name)))
             parts: dict[str, str] = match.groupdict()
-            operation: str = parts.get("operation", "")
-            load: str = " with ".join(filter(None, [OPERATIONS.get(operation, operation), pair.kind.remark]))
             found.setdefault(sentence.replace("{what}", parts.get("what", "")), []).append(
-                f"{load or 'its load'} ({amount(row)})")
+                f"{load_name(parts.get('operation', ''), pair)} ({amount(row)})")
     return [sentence.format(listed(loads)) for sentence, loads in found.items()]
 
 
@@ -78,9 +86,8 @@ def comparison(published: Published) -> list[str]:
     by_peer.pop("fio", None)
     items: list[str] = []
     for peer, pairs in by_peer.items():
-        rates: list[Document] = [row for pair in pairs for row in pair.rows.values() if row["quantity"] == "ops/s"]
         text: str = re.sub(r": It(s?) ", lambda it: ": Strata's " if it[1] else ": Strata ", " ".join(
-            filter(None, [f"- {SUBJECTS[peer]}:", wins(rates), *losses(pairs)])), count=1)
+            [f"- {SUBJECTS[peer]}:", *wins(pairs), *losses(pairs)]), count=1)
         items.append(wrapped(text, indent="  "))
     return [PEERS, "\n".join(items)] if items else []
 
