@@ -23,7 +23,7 @@ package struct WorkloadOptions: ParsableArguments {
             """)
     package var rate: String?
 
-    @Option(help: "Seconds before the measured window (default: 1).", transform: TypedOption.seconds)
+    @Option(help: "Seconds before the measured window (default: 1; 0 for replay).", transform: TypedOption.seconds)
     package var warmup: Double?
 
     @Option(
