@@ -10,7 +10,7 @@ struct TrendCommand: ParsableCommand, DirectCommand {
         commandName: "trend", abstract: "Finds the stored runs at which a result became faster or slower.",
         discussion: """
             Compares valid runs of the results folder that have the same suite, configuration and host. A change is \
-            found only with four runs after it. Docs/Measure/Reports.md describes the method.
+            found only with four runs after it. Docs/Internals/Lab.md describes the method.
             """,
         shouldDisplay: false)
 
