@@ -13,6 +13,8 @@ struct SessionTable {
     /// The highest slot count accepted from a store; a store with more is refused as damaged. Loading costs one point
     /// read per slot.
     static let slotsMax: UInt64 = 1 << 16
+    private static let damageRemedy: String =
+        "restore a backup, or rebuild this replica with: Server storage repair --rebuild keyvalue --data FOLDER"
 
     init(limits: SessionLimits) {
         self.limits = limits
@@ -24,7 +26,7 @@ struct SessionTable {
         guard let stored = try store.get(Self.countKey) else { return }
         var reader = ByteReader(stored[...])
         guard let count = reader.read(UInt64.self), count <= Self.slotsMax else {
-            throw .invalidBatch("the count of client sessions is damaged; restore this node's data folder from another")
+            throw .invalidBatch("the count of client sessions is damaged; \(Self.damageRemedy)")
         }
         for slot in 0..<Int(count) {
             guard let bytes = try store.get(Self.key(slot)) else {
@@ -32,7 +34,7 @@ struct SessionTable {
                 continue
             }
             guard let session = ClientSession(bytes) else {
-                throw .invalidBatch("client session \(slot) is damaged; restore this node's data folder from another")
+                throw .invalidBatch("client session \(slot) is damaged; \(Self.damageRemedy)")
             }
             slots.append(session)
             answerCapacity += session.answers.capacity

@@ -64,7 +64,6 @@ struct StoreRows: RowSource, Sendable {
 extension StorageError {
     /// A row passed the store's checksums, but can't be decoded.
     static func damagedRow(_ name: String) -> StorageError {
-        .corruption(
-            path: "keyvalue", position: 0, detail: "\(name) is damaged; restore this node's data folder from another")
+        .corruption(path: "keyvalue", position: 0, detail: "\(name) is damaged")
     }
 }
