@@ -29,5 +29,5 @@ extension BlockingExecutor {
 
 extension RequestError {
     /// The error for a request that ``BlockingExecutor/offer(_:)`` refused.
-    public static let tooManyReads = RequestError.unavailable("too many reads wait for this node's disk; slow down")
+    public static let tooManyReads = RequestError.unavailable("too many reads are waiting on this node; slow down")
 }
