@@ -11,11 +11,11 @@ enum ScenarioTable {
     /// The rows of the skip list that stand for all of them in a suite.
     private static let leadingSkipListRows = ["skiplist_hash_put_random", "skiplist_hash_get_random", "skiplist_free"]
     /// A mixed workload has a row for each of these operations that it uses.
-    private static let operations = ["read", "update", "insert", "modify", "scan", "cas"]
+    private static let operations = ["read", "update", "insert", "modify", "scan", "cas", "delete"]
 
     /// Whether a row has some of the operations of another.
     static func isPart(_ row: String, of whole: String) -> Bool {
-        (operations + ["delete", "commit"]).contains { row == "\(whole)_\($0)" }
+        (operations + ["commit"]).contains { row == "\(whole)_\($0)" }
     }
 
     /// The results in the order of a table: each workload followed by its parts, and the skip list last.
