@@ -64,8 +64,7 @@ extension StorageBench {
     private func check(_ valueBytes: Int, _ tally: inout StorageTally) throws(StorageError) {
         tally.bytes += plan.keyBytes + valueBytes
         guard valueBytes == plan.valueBytes else {
-            // This case prints the text alone.
-            throw .exhausted("a value of \(valueBytes) bytes came back where \(plan.valueBytes) were written")
+            throw .invalidBatch("a value of \(valueBytes) bytes came back where \(plan.valueBytes) were written")
         }
     }
 }

@@ -233,8 +233,7 @@ struct StorageBench: Sendable {
 
     private func check(_ valueBytes: Int) throws(StorageError) {
         guard valueBytes == plan.valueBytes else {
-            // This case prints the text alone.
-            throw .exhausted("a value of \(valueBytes) bytes came back where \(plan.valueBytes) were written")
+            throw .invalidBatch("a value of \(valueBytes) bytes came back where \(plan.valueBytes) were written")
         }
     }
 }
