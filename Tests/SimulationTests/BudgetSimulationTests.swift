@@ -115,6 +115,37 @@ import Testing
         expect(moved, granted: 3)
     }
 
+    @Test func topicsThatAreDeletedWhileTheDiskIsBehindGetNoFiles() throws {
+        let (cluster, brokers) = try smallCluster(seed: 1)
+        let (slow, broker) = (cluster.nodes[2], brokers[0])
+        func create(_ name: String) throws {
+            try cluster.answer { broker.createTopic(name: name, partitions: 2, ifNotExists: false, completion: $0) }
+                .get()
+        }
+        func folders() throws -> [String] {
+            try slow.fileSystem.list("data").filter { $0.hasPrefix("topic") }.sorted()
+        }
+        slow.holdsTasks = true
+        for number in 0..<20 {
+            try create("topic\(number)")
+            if number != 10 { try cluster.answer { broker.deleteTopic("topic\(number)", completion: $0) }.get() }
+        }
+        // The first name is still taken by the files that are being made.
+        try create("topic0")
+        cluster.world.run(for: Self.second)
+        slow.runTasks()
+        #expect(try folders() == ["topic0-0", "topic0-1"])
+
+        slow.holdsTasks = false
+        cluster.world.run(for: 5 * Self.second)
+        #expect(try folders() == ["topic0-0", "topic0-1", "topic10-0", "topic10-1"])
+        let topics = try #require(slow.node?.topics)
+        for name in ["topic0", "topic10"] {
+            let groups = try #require(topics.record(name)).partitions.map(\.group)
+            #expect(groups.allSatisfy { topics.partition($0) != nil }, "\(name)")
+        }
+    }
+
     @Test func hashesAreBoundedAndTheNextIsToldToComeAgain() throws {
         let cluster = try SimulatedCluster(seed: 5, size: 1)
         #expect(cluster.world.run(for: 5 * Self.second, until: { cluster.leader != nil }))

@@ -87,6 +87,8 @@ final class SimulatedNode: HostEnvironment {
     /// What waits in the sockets of the bulk lanes, because the node has too many messages of peers.
     private var unread: [HostEvent] = []
     private(set) var executor = SimulatedExecutor()
+    /// Whether the executor's tasks wait for ``runTasks()``, as if its threads were behind.
+    var holdsTasks: Bool = false
     /// The journal's background work, which often waits for several turns.
     private var journaling = SimulatedExecutor()
     /// The cleaner's next step, which runs in the next turn unless the cleaner is held.
@@ -141,6 +143,10 @@ final class SimulatedNode: HostEnvironment {
     var stateHash: NodeStateHash? {
         guard let node, let inbox else { return nil }
         return NodeStateHash(node: node, inbox: inbox, blocking: executor)
+    }
+
+    func runTasks() {
+        for work in executor.takeAll() { work() }
     }
 
     func start() throws {
@@ -225,7 +231,7 @@ final class SimulatedNode: HostEnvironment {
             let now = cluster.world.now
             guard now >= pausedUntil else { return scheduleKeyUpkeep(after: wait(until: pausedUntil)) }
             clock.now.store(now, ordering: .relaxed)
-            for work in executor.takeAll() { work() }
+            if !holdsTasks { runTasks() }
             scheduleKeyUpkeep(after: keeper.poll())
         }
     }
@@ -311,7 +317,7 @@ final class SimulatedNode: HostEnvironment {
         let due = node.host.poll(now: cluster.world.now)
         // This runs in millions of turns, where `#expect` would take most of the time.
         if fileSystem.counters != calls { Issue.record("the host's thread must never touch the disk") }
-        for work in executor.takeAll() { work() }
+        if !holdsTasks { runTasks() }
         if maintainsAtRandom, cluster.world.random.chance(0.02) { _ = try? node.store?.performMaintenance() }
         if cluster.world.random.chance(0.1) { for work in journaling.takeAll() { work() } }
         if cluster.world.now >= nextPoll {
@@ -321,7 +327,7 @@ final class SimulatedNode: HostEnvironment {
             node.broker.expireWaiting(now: cluster.world.now)
             if cluster.memoryBytes < .max { node.census.take() }
             node.broker.maintainLogs(now: cluster.world.now * cluster.maintenanceSpeed, time: cluster.date)
-            for work in executor.takeAll() { work() }
+            if !holdsTasks { runTasks() }
         }
         while !unread.isEmpty, !inbox.isBacklogged { inbox.post(unread.removeFirst(), lane: .bulk) }
         if !holdsCleaner { stepCleaner() }
