@@ -38,6 +38,11 @@ final class PartitionKeeper: Sendable {
         var waiting: [String: GroupID] = [:]
         /// The bases of the open partitions. The cleaner must leave one before its folder is renamed.
         var bases: [GroupID: PartitionBase] = [:]
+        /// The closed partitions that were handed over for opening, until they are open.
+        var batch: Set<GroupID> = []
+        /// New replicas that wait for the end of `batch`. They stay closed, so one that is deleted meanwhile never gets
+        /// files. This bounds the disk's backlog by the assigned partitions, however fast topics come and go.
+        var deferred: Set<GroupID> = []
         /// Closed, and to be deleted together.
         var doomed: [HeldPartition] = []
         /// This node has caught up with the controller since startup; see ``confirm(on:)``.
@@ -47,6 +52,12 @@ final class PartitionKeeper: Sendable {
 
         /// Whether replicas may be made and deleted.
         var isCurrent: Bool { isConfirmed && searches == 0 }
+
+        /// Returns the deferred partitions if these were the last of the batch.
+        mutating func leaveBatch(_ groups: [GroupID]) -> [GroupID] {
+            batch.subtract(groups)
+            return batch.isEmpty ? exchange(&deferred, with: []).sorted() : []
+        }
 
         /// Withdraws the proof of a partition's peers while its assignment may be outdated.
         func doubting(_ held: HeldPartition) -> HeldPartition {
@@ -185,6 +196,7 @@ final class PartitionKeeper: Sendable {
             case nil: break
             }
         }
+        state.withLock { $0.batch.formUnion(opening.lazy.map(\.group)) }
         open(opening)
     }
 
@@ -204,7 +216,12 @@ final class PartitionKeeper: Sendable {
             state.slots[group]?.phase = .removing
             return .remove(slot.known)
         case (.closed, let wanted?):
-            guard state.isCurrent || opener.registry.contains(wanted.stem) else { return nil }
+            let isNew = !opener.registry.contains(wanted.stem)
+            guard state.isCurrent || !isNew else { return nil }
+            if isNew, !state.batch.isEmpty {
+                state.deferred.insert(group)
+                return nil
+            }
             if let owner = state.folders[wanted.title], owner != group {
                 state.waiting[wanted.title] = group
                 return nil
@@ -213,6 +230,7 @@ final class PartitionKeeper: Sendable {
             state.slots[group]?.phase = .opening
             return .open(state.doubting(wanted))
         case (.closed, nil):
+            state.deferred.remove(group)
             guard state.isCurrent else { return nil }
             guard opener.registry.contains(slot.known.stem) else {
                 state.slots[group] = nil
@@ -235,7 +253,8 @@ final class PartitionKeeper: Sendable {
                 inbox.post(
                     .run { [self] host in
                         for item in opened { finish(item, damage: damage, on: host) }
-                        settle(opened.map(\.held.group), on: host)
+                        let groups = opened.map(\.held.group)
+                        settle(groups + state.withLock { $0.leaveBatch(groups) }, on: host)
                     }, lane: .control)
             }
         }
