@@ -146,6 +146,24 @@ import Testing
         }
     }
 
+    @Test func aPartitionBeyondTheLimitOpensOnceAnotherIsDeleted() throws {
+        let (cluster, brokers) = try smallCluster(seed: 1)
+        let (small, broker) = (cluster.nodes[2], brokers[0])
+        let created: [Result<Void, RequestError>] = try cluster.answers(to: 3) {
+            broker.createTopic(name: "t\($0)", partitions: 2, ifNotExists: false, completion: $1)
+        }
+        expect(created, granted: 3)
+        cluster.world.run(for: Self.second)
+        small.crash()
+        cluster.partitionsMax = 2
+        try small.start()
+        for (deleted, outages) in [("t0", 4), ("t1", 2), ("t2", 0)] {
+            cluster.world.run(for: 5 * Self.second)
+            #expect(small.node?.statuses.outages.count == outages, "before \(deleted) is deleted")
+            try cluster.answer { broker.deleteTopic(deleted, completion: $0) }.get()
+        }
+    }
+
     @Test func hashesAreBoundedAndTheNextIsToldToComeAgain() throws {
         let cluster = try SimulatedCluster(seed: 5, size: 1)
         #expect(cluster.world.run(for: 5 * Self.second, until: { cluster.leader != nil }))

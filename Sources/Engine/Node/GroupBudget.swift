@@ -1,6 +1,6 @@
 // Limits the partitions of a node. Each keeps files open, and a node without free descriptors can neither accept a
 // connection nor roll a log. The controller's leader refuses a topic beyond its own budget. A node with a smaller
-// budget opens as many partitions as fit and reports the others as out of service.
+// budget opens as many partitions as fit and reports the others as out of service, until some are deleted.
 import Cluster
 import Synchronization
 

@@ -43,6 +43,8 @@ final class PartitionKeeper: Sendable {
         /// New replicas that wait for the end of `batch`. They stay closed, so one that is deleted meanwhile never gets
         /// files. This bounds the disk's backlog by the assigned partitions, however fast topics come and go.
         var deferred: Set<GroupID> = []
+        /// Partitions that are out of service because the ``GroupBudget`` was used up.
+        var overBudget: Set<GroupID> = []
         /// Closed, and to be deleted together.
         var doomed: [HeldPartition] = []
         /// This node has caught up with the controller since startup; see ``confirm(on:)``.
@@ -270,6 +272,8 @@ final class PartitionKeeper: Sendable {
         let held = item.held
         let isRefusedAlone = if case .failure(.refused) = item.result { held.peerCopy != .proven } else { false }
         state.withLock { state in
+            state.overBudget.remove(held.group)
+            if case .failure(.refused(_, opener.budget.refusal)) = item.result { state.overBudget.insert(held.group) }
             assert(state.slots[held.group]?.phase == .opening, "only the attempt under way opens a partition")
             state.slots[held.group]?.phase = .open
             state.slots[held.group]?.refusal = isRefusedAlone ? (held, damage) : nil
@@ -377,11 +381,15 @@ final class PartitionKeeper: Sendable {
                     state.slots[partition.group]?.phase == .removing, "a partition is not opened while it is deleted")
                 state.slots[partition.group]?.phase = .closed
                 state.folders[partition.title] = nil
+                state.overBudget.remove(partition.group)
                 next.append(partition.group)
                 if let waiting = state.waiting.removeValue(forKey: partition.title) { next.append(waiting) }
             }
             return next
         }
+        // These go first, because they have waited longer than any new replica.
+        let refused = state.withLock { state in state.overBudget.filter { state.slots[$0]?.phase == .open } }
+        for group in refused.sorted().prefix(partitions.count) { openAgain(group, damage: nil) }
         settle(next, on: host)
     }
 }

@@ -51,7 +51,7 @@ final class SimulatedCluster {
     /// The highest level that the nodes support.
     let featureLevel: UInt32
     /// The partitions that a node may hold; nil: no bound.
-    let partitionsMax: Int?
+    var partitionsMax: Int?
     /// Whether the nodes end keys and leases when their time is over.
     let runsKeyUpkeep: Bool
     /// The nodes' setting, from their next start on.
