@@ -164,6 +164,27 @@ import Testing
         }
     }
 
+    @Test func aPartitionThatFailsToOpenLeavesItsShareToTheNext() throws {
+        let (cluster, brokers) = try smallCluster(seed: 1)
+        let (small, broker) = (cluster.nodes[2], brokers[0])
+        for name in ["a", "b", "c"] {
+            try cluster.answer { broker.createTopic(name: name, partitions: 1, ifNotExists: false, completion: $0) }
+                .get()
+        }
+        cluster.world.run(for: Self.second)
+        let broken = try #require(small.node?.topics.record("b")).partitions[0].group
+        small.crash()
+        let stem = HeldPartition.stem(of: "b-0", group: broken, isNumbered: true)
+        try small.fileSystem.remove("data/node/raft/\(stem).state")
+        cluster.partitionsMax = 1
+        try small.start()
+        cluster.world.run(for: 5 * Self.second)
+        #expect(small.node?.statuses.outages.map(\.name).sorted() == ["b-0", "c-0"])
+        try cluster.answer { broker.deleteTopic("a", completion: $0) }.get()
+        cluster.world.run(for: 5 * Self.second)
+        #expect(small.node?.statuses.outages.map(\.name) == ["b-0"])
+    }
+
     @Test func hashesAreBoundedAndTheNextIsToldToComeAgain() throws {
         let cluster = try SimulatedCluster(seed: 5, size: 1)
         #expect(cluster.world.run(for: 5 * Self.second, until: { cluster.leader != nil }))

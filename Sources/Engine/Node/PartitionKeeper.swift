@@ -43,8 +43,8 @@ final class PartitionKeeper: Sendable {
         /// New replicas that wait for the end of `batch`. They stay closed, so one that is deleted meanwhile never gets
         /// files. This bounds the disk's backlog by the assigned partitions, however fast topics come and go.
         var deferred: Set<GroupID> = []
-        /// Partitions that are out of service because the ``GroupBudget`` was used up.
-        var overBudget: Set<GroupID> = []
+        /// Partitions that are out of service because the ``GroupBudget`` was used up, with any known damage.
+        var overBudget: [GroupID: ReplicaDamage?] = [:]
         /// Closed, and to be deleted together.
         var doomed: [HeldPartition] = []
         /// This node has caught up with the controller since startup; see ``confirm(on:)``.
@@ -271,9 +271,9 @@ final class PartitionKeeper: Sendable {
     private func finish(_ item: GroupOpener.OpenedPartition, damage: ReplicaDamage?, on host: ClusterHost) {
         let held = item.held
         let isRefusedAlone = if case .failure(.refused) = item.result { held.peerCopy != .proven } else { false }
+        let isOverBudget = if case .failure(.refused(_, opener.budget.refusal)) = item.result { true } else { false }
         state.withLock { state in
-            state.overBudget.remove(held.group)
-            if case .failure(.refused(_, opener.budget.refusal)) = item.result { state.overBudget.insert(held.group) }
+            state.overBudget[held.group] = isOverBudget ? .some(damage) : .none
             assert(state.slots[held.group]?.phase == .opening, "only the attempt under way opens a partition")
             state.slots[held.group]?.phase = .open
             state.slots[held.group]?.refusal = isRefusedAlone ? (held, damage) : nil
@@ -291,6 +291,8 @@ final class PartitionKeeper: Sendable {
             host.setUnavailable(
                 held.group, named: held.title, because: reason,
                 retry: passes ? reopening(held.group, damage: nil) : nil)
+            // The failed attempt has given its share of the budget back.
+            if !isOverBudget { openOverBudget(atMost: 1) }
         }
     }
 
@@ -333,6 +335,13 @@ final class PartitionKeeper: Sendable {
             return state.doubting(slot.wanted ?? slot.known)
         }
         if let wanted { open([wanted], damage: damage) }
+    }
+
+    private func openOverBudget(atMost count: Int) {
+        let refused = state.withLock { state in state.overBudget.filter { state.slots[$0.key]?.phase == .open } }
+        for (group, damage) in refused.sorted(by: { $0.key < $1.key }).prefix(count) {
+            openAgain(group, damage: damage)
+        }
     }
 
     // MARK: removal
@@ -381,15 +390,14 @@ final class PartitionKeeper: Sendable {
                     state.slots[partition.group]?.phase == .removing, "a partition is not opened while it is deleted")
                 state.slots[partition.group]?.phase = .closed
                 state.folders[partition.title] = nil
-                state.overBudget.remove(partition.group)
+                state.overBudget[partition.group] = nil
                 next.append(partition.group)
                 if let waiting = state.waiting.removeValue(forKey: partition.title) { next.append(waiting) }
             }
             return next
         }
         // These go first, because they have waited longer than any new replica.
-        let refused = state.withLock { state in state.overBudget.filter { state.slots[$0]?.phase == .open } }
-        for group in refused.sorted().prefix(partitions.count) { openAgain(group, damage: nil) }
+        openOverBudget(atMost: partitions.count)
         settle(next, on: host)
     }
 }
