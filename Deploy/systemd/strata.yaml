@@ -1,6 +1,6 @@
-# The settings of this node. `strata config reference` explains each; an unknown key keeps the node from starting.
+# The settings of this node. `strata config reference` explains each; a key that is unknown keeps the node from starting.
 #
-# Unchanged, it runs a single node that only this machine reaches. To form a cluster, give each of its machines an
+# As it stands, this is a node of its own that only this machine reaches. To form a cluster, give each of its machines an
 # id, an address, a certificate, and the others as peers, before their first start:
 #
 #   id: node1
