@@ -29,9 +29,9 @@ struct WholeClusterTests {
         }
     }
 
-    /// Seeds beyond the fixed ones that have found a fault. They mean something else once the plans change.
+    /// Seeds beyond the usual ones that have found a fault. They mean something else once the plans change.
     @Test(
-        arguments: [10024, 10202, 10640, 11293, 12556, 12633, 13158, 20753, 40173, 40378, 41090, 50579, 50775]
+        arguments: [1675, 10024, 10202, 10640, 11293, 12556, 12633, 13158, 20753, 40173, 40378, 41090, 50579, 50775]
             as [UInt64])
     func aSeedThatHasFailedPasses(seed: UInt64) {
         #expect(WholeClusterRun.run(seed: seed).story.problems.map { "\($0.promise): \($0.example)" } == [])

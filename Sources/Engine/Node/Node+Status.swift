@@ -54,8 +54,9 @@ public final class NodeStatusReader: NodeStatusService {
                 outages: outages)
         }
         let leader = members.address(of: group.leader)
-        let trouble =
-            failure ?? stall ?? (leader == nil ? "no leader is known" : controllerProblem ?? problem(of: group))
+        // Without its controller a node doesn't learn of new members, so it may not know the leader either.
+        let cause = failure ?? stall ?? statuses.outage(of: .controller).map { "\($0.error)" }
+        let trouble = cause ?? (leader == nil ? "no leader is known" : problem(of: group))
         return NodeStatus(
             nodeID: member.name, clusterID: clusterID, state: failure == nil ? Self.name(of: group.role) : "failed",
             term: group.term,
@@ -63,14 +64,9 @@ public final class NodeStatusReader: NodeStatusService {
             isLeader: group.role == .leader, isHealthy: trouble == nil, problem: trouble, outages: outages)
     }
 
-    private var controllerProblem: String? {
-        if let outage = statuses.outage(of: .controller) { return "\(outage.error)" }
-        return inbox.counters.lacksController.load(ordering: .relaxed)
-            ? "the controller's leader can't be reached" : nil
-    }
-
-    /// Why the replica of the keys can't serve, although it has a leader.
+    /// Why the node can't serve, although the keys have a leader.
     private func problem(of keys: GroupStatus) -> String? {
+        if inbox.counters.lacksController.load(ordering: .relaxed) { return "the controller's leader can't be reached" }
         if inbox.counters.isUnheard.load(ordering: .relaxed) { return "this node's messages don't reach the leader" }
         // A leader with damage has found nobody to hand over to, and is the best that the cluster has.
         if keys.isDamaged, keys.role != .leader { return "the key-value store is damaged, and waits to be rebuilt" }
