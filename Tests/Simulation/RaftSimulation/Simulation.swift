@@ -261,7 +261,9 @@ package final class Simulation {
         let before = checks.before(nodes[node])
         note(node, input.traceText)
         nodes[node].step(input, reader)
-        if let attached, nodes[node].ready.snapshot != nil, attached.message.kind == .snapshot {
+        // An older snapshot, which the core ignores, may follow an accepted one in the same turn.
+        if let attached, attached.message.kind == .snapshot, nodes[node].ready.snapshot?.index == attached.message.index
+        {
             nodes[node].stagedState = attached.state
             nodes[node].stagedConfiguration = attached.configuration ?? initial
         }
