@@ -7,6 +7,7 @@
 - which of its errors a request with several faults gets, such as an unknown lease and a missing key;
 - what depends on the gateway that etcd was built with: the field `error`, and status 400 or 412 for code 9.
 """
+import base64
 import collections
 import contextlib
 import queue
@@ -58,23 +59,39 @@ def first_difference(expected: object, found: object, path: str) -> str | None:
     return f"{path or 'the answer'} is {str(found)[:300]}, not {str(expected)[:300]}"
 
 
+def with_previous(event: dict, etcd: Client) -> dict:
+    """An event of etcd with the `prev_kv` that its watch asked for, read from etcd if it is missing.
+
+    On a busy machine, etcd's events from the past can lack it. Its code starts a watch before it notes that option.
+    """
+    if "kv" not in event or "prev_kv" in event or event["kv"].get("version") == "1":
+        return event
+    before: dict = etcd.call(
+        "Range", key=base64.b64decode(event["kv"]["key"]), revision=int(event["kv"]["mod_revision"]) - 1)
+    return {**event, "prev_kv": before["kvs"][0]} if "kvs" in before else event
+
+
 class Watches:
     """One stream, and what each of its watches has reported: its creation, its events and its end."""
 
-    def __init__(self, client: Client) -> None:
+    def __init__(self, client: Client, is_reference: bool = False) -> None:
+        self._client, self._is_reference = client, is_reference
         self.reports: dict[int, list[dict]] = collections.defaultdict(list)
         self.stream: WatchStream = WatchStream(client, 10 * WAIT_SECONDS)
         self._arrived: queue.SimpleQueue = queue.SimpleQueue()
         self._progress: int = 0
         self._floor: int = 0
         self._created: int | None = None
+        # The fields of the last request to create a watch, and those of each watch.
+        self._request: dict = {}
+        self._fields: dict[int, dict] = {}
         # The revision of each watch's last event, unless its last response was a fragment.
         self._complete: dict[int, int] = {}
         threading.Thread(target=self._read, daemon=True).start()
 
     def create(self, fields: dict, floor: int) -> None:
         """A compacted watch is canceled at once, because etcd reports no progress while the stream has one."""
-        self._created, self._floor = None, floor
+        self._created, self._floor, self._request = None, floor, fields
         self.stream.send(create_request=fields)
         self._until("a watch to be created", lambda: self._created is not None)
         if self._created != NO_WATCH and (fields.get("start_revision") or floor) < floor:
@@ -126,11 +143,14 @@ class Watches:
             if revisions[0] <= self._complete.get(watch, 0) or revision_of(response) < revisions[-1]:
                 self.reports[watch].append({"a split revision, or a header behind its events": response})
             self._complete[watch] = 0 if "fragment" in response else revisions[-1]
+            if self._is_reference and self._fields[watch].get("prev_kv"):
+                response["events"] = [with_previous(event, self._client) for event in response["events"]]
             for event in response["events"][:revisions.count(self._floor)]:
                 event.pop("prev_kv", None)
             self.reports[watch] += response["events"]
         elif "created" in response or "canceled" in response:
-            self._created = watch if "created" in response else self._created
+            if "created" in response:
+                self._created, self._fields[watch] = watch, self._request
             self._complete[watch] = 0
             if "compact_revision" in response:
                 # etcd says 0, and Strata the store's revision.

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Iterator
 from harness import Failure, Node, Part, wait
 
 from . import servers
-from .answers import Watches, difference, first_difference, normal
+from .answers import Watches, difference, first_difference, normal, with_previous
 from .api import ALL_KEYS, Client, Gateway, Unavailable, encoded, revision_of
 from .sequence import Call, Sequence
 from .servers import Plan
@@ -42,6 +42,7 @@ def answers(part: Part, plan: Plan) -> None:
                 print(f"  {number} of {len(cases)} sequences", flush=True)
         part.step(_gateway_forms, plan, etcd, nodes)
         part.step(_expiry, etcd, members[0])
+        part.step(_missing_previous, etcd, members[0])
         part.notes.append(f"{counts['calls']} calls ({counts['refused']} refused, {counts['gateway']} as JSON) and "
                           f"{counts['reports']} reports of watches compared with etcd {plan.version}")
 
@@ -96,7 +97,7 @@ class Comparison:
         is_seed: bool = isinstance(case, int)
         sequence = Sequence(case if is_seed else 0, self._plan.is_current)
         self._watcher: int = case % len(self._members) if is_seed else 0
-        self._watches: list[Watches] = [Watches(self._etcd), Watches(self._members[self._watcher])]
+        self._watches: list[Watches] = [Watches(self._etcd, is_reference=True), Watches(self._members[self._watcher])]
         first = Call("Watch", {"create_request": {**ALL_KEYS, "prev_kv": True}})
         calls: Iterable[Call] = itertools.chain([first], sequence.calls() if is_seed else case)
         try:
@@ -194,7 +195,8 @@ class Comparison:
             return found
         self._wait_for(self._watcher)
         ours: str = self._nodes[self._watcher].address(["grpc", "http"][number % 2])
-        return first_difference(list(reports(self._etcd.address)), list(reports(ours)), "the gateway's watch")
+        expected: list[dict] = [with_previous(report, self._etcd) for report in reports(self._etcd.address)]
+        return first_difference(expected, list(reports(ours)), "the gateway's watch")
 
 
 def _without(fields: object, names: set[str], is_put: bool) -> object:
@@ -239,3 +241,19 @@ def _expiry(part: Part, *sides: Client) -> None:
         part.eventually("a lease ends with its key", lambda side=side: "kvs" not in side.must("Range", key=b"brief"))
         part.check("a chosen lease number is positive, and unknown after its end",
                    lease > 0 and side.must("LeaseTimeToLive", ID=lease)["TTL"] == "-1")
+
+
+def _missing_previous(part: Part, etcd: Client, member: Client) -> None:
+    """etcd rarely leaves `prev_kv` out by itself, so here its watch does not ask for it."""
+    def history(side: Client, prev_kv: bool) -> list[dict]:
+        start: int = revision_of(side.must("Put", key=b"again", value=b"old"))
+        side.must("Put", key=b"again", value=b"new")
+        side.must("DeleteRange", key=b"again")
+        lines = Gateway(side.api, side.address).watch(key=b"again", start_revision=start, prev_kv=prev_kv)
+        return list(itertools.islice((event for line in lines for event in line["result"].get("events", [])), 3))
+
+    completed: list[dict] = [with_previous(event, etcd) for event in history(etcd, prev_kv=False)]
+    values: list[list] = [[event.get("prev_kv", {}).get("value") for event in events]
+                          for events in (completed, history(member, prev_kv=True))]
+    part.check("a previous record that etcd has left out is read from it",
+               values == [[None, encoded(b"old"), encoded(b"new")]] * 2, values)
