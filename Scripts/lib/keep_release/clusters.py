@@ -9,7 +9,7 @@ import time
 
 from harness import Failure, wait
 
-from . import batches, journal
+from . import batches, journal, kafka
 from .batches import Record
 from .contents import Contents
 from .keyspace import Keyspace
@@ -118,6 +118,17 @@ def write_kafka_settings(contents: Contents) -> None:
     contents.create_topic("moved", 1, 3, {
         "index.interval.bytes": "8192", "file.delete.delay.ms": "1000", "compression.zstd.level": "7",
         "max.message.bytes": str(20 << 20)})
+
+
+def write_assignments(contents: Contents) -> None:
+    """The group's member leaves again, because its session would end during a slow test."""
+    first, second, third = kafka.brokers()
+    contents.create_assigned_topic("assigned", [third, first], [second, third])
+    for partition in (0, 1):
+        write_records(contents, "assigned", partition, some_records(f"assigned {partition}", 3, LONG_AGO))
+    kafka.reassign("assigned", 0, [first, second])
+    contents.commit("visitors", "assigned", 0, 2)
+    kafka.visit("visitors", "assigned")
 
 
 def write_transactions(contents: Contents) -> None:
@@ -270,6 +281,8 @@ def write(server: pathlib.Path, work: pathlib.Path, engine: str) -> list[pathlib
     if level >= 6:
         contents.join_classic("classic", "events", 11)
         contents.keyspace = Keyspace(nodes, contents.keys, has_history=engine == "lsm")
+    if level >= 9:
+        write_assignments(contents)
     if level >= 8:
         write_kafka_settings(contents)
     if level >= 7:

@@ -123,6 +123,12 @@ class Contents:
         self.topics[name] = {"replicationFactor": factor, "settings": dict(settings), "partitions": []}
         self.note_partitions(name, partitions)
 
+    def create_assigned_topic(self, name: str, first: list[int], added: list[int]) -> None:
+        """The lists are the brokers of its two partitions, and have the same length."""
+        kafka.create_assigned(name, first, added)
+        self.topics[name] = {"replicationFactor": len(first), "settings": {"retention.ms": "-1"}, "partitions": []}
+        self.note_partitions(name, 2)
+
     def note_partitions(self, topic: str, count: int) -> None:
         partitions = self.topics[topic]["partitions"]
         partitions += [{"start": 0, "records": [], "holes": [], "aborted": []} for _ in range(count - len(partitions))]

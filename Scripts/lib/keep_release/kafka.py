@@ -1,4 +1,4 @@
-"""A producer and a member of a classic consumer group, in the oldest versions of Kafka's requests."""
+"""A producer, members of consumer groups and an admin client, in the oldest versions of Kafka's requests."""
 import socket
 import struct
 
@@ -6,8 +6,11 @@ from harness import WAIT_SECONDS, Failure, wait
 
 from .nodes import GRPC_PORTS
 
-PRODUCE, OFFSET_COMMIT, JOIN_GROUP, SYNC_GROUP = 0, 8, 11, 14
+PRODUCE, METADATA, OFFSET_COMMIT, JOIN_GROUP, SYNC_GROUP = 0, 3, 8, 11, 14
+CREATE_TOPICS, CREATE_PARTITIONS, REASSIGN, LIST_REASSIGNMENTS, CONSUMER_HEARTBEAT = 19, 37, 45, 46, 68
 NOT_LEADER = 6
+# In flexible versions, a header and each structure end with their tagged fields.
+NO_TAGS = b"\0"
 # The coordinator is loading, is not available, or is another node.
 TRY_ELSEWHERE = (14, 15, 16)
 
@@ -22,6 +25,19 @@ def counted(content: bytes) -> bytes:
 
 def array(*elements: bytes) -> bytes:
     return struct.pack(">i", len(elements)) + b"".join(elements)
+
+
+def compact(*elements: bytes) -> bytes:
+    """An array of a flexible version, with fewer than 127 elements."""
+    return bytes([len(elements) + 1]) + b"".join(elements)
+
+
+def compact_string(text: str) -> bytes:
+    return bytes([len(text) + 1]) + text.encode()
+
+
+def numbers_of(*numbers: int) -> list[bytes]:
+    return [struct.pack(">i", number) for number in numbers]
 
 
 def ask(port: int, key: int, version: int, body: bytes) -> bytes:
@@ -78,3 +94,46 @@ def commit(member: bytes, topic: str, partition: int, offset: int, metadata: str
     """`member` comes from `sender`."""
     offsets = array(string(topic) + array(struct.pack(">iq", partition, offset) + string(metadata)))
     call(OFFSET_COMMIT, 2, member + struct.pack(">q", -1) + offsets, error_at=-2)
+
+
+def visit(group: str, topic: str) -> None:
+    """Joins a group by Kafka's consumer protocol, and leaves it."""
+    def heartbeat(member: str, epoch: int) -> bytes:
+        # No instance, no rack, a rebalance time-out, the topics, no assignor, and no partitions so far.
+        rest = b"\0\0" + struct.pack(">i", 300_000) + compact(compact_string(topic)) + b"\0" + compact() + NO_TAGS
+        body = NO_TAGS + compact_string(group) + compact_string(member) + struct.pack(">i", epoch) + rest
+        return call(CONSUMER_HEARTBEAT, 0, body, error_at=5)
+
+    answer = heartbeat("", 0)
+    heartbeat(answer[9:8 + answer[8]].decode(), -1)
+
+
+def create_assigned(topic: str, first: list[int], added: list[int]) -> None:
+    """Creates a topic whose partition is on the brokers `first`, and adds one on the brokers `added`."""
+    timeout = struct.pack(">i", 1000 * WAIT_SECONDS)
+    assignment = array(struct.pack(">i", 0) + array(*numbers_of(*first)))
+    settings = array(string("retention.ms") + string("-1"))
+    call(CREATE_TOPICS, 0, array(string(topic) + struct.pack(">ih", -1, -1) + assignment + settings) + timeout, -2)
+    more = array(string(topic) + struct.pack(">i", 2) + array(array(*numbers_of(*added))))
+    call(CREATE_PARTITIONS, 0, more + timeout + b"\0", error_at=8 + len(string(topic)))
+
+
+def reassign(topic: str, partition: int, replicas: list[int]) -> None:
+    """Moves a partition, and waits until no move is under way."""
+    timeout = struct.pack(">i", 1000 * WAIT_SECONDS)
+    move = compact(struct.pack(">i", partition) + compact(*numbers_of(*replicas)) + NO_TAGS)
+    body = NO_TAGS + timeout + compact(compact_string(topic) + move + NO_TAGS) + NO_TAGS
+    call(REASSIGN, 0, body, error_at=14 + len(compact_string(topic)))
+    listing = NO_TAGS + timeout + b"\0" + NO_TAGS
+    wait("the partition has moved", lambda: call(LIST_REASSIGNMENTS, 0, listing, error_at=5)[8:9] == compact())
+
+
+def brokers() -> list[int]:
+    """The numbers by which Kafka's requests name the nodes."""
+    answer, at, found = ask(GRPC_PORTS[0], METADATA, 1, array()), 4, []
+    for _ in range(int.from_bytes(answer[:4], "big")):
+        number, host_bytes = struct.unpack_from(">ih", answer, at)
+        at += 6 + host_bytes + 4
+        at += 2 + max(0, struct.unpack_from(">h", answer, at)[0])
+        found.append(number)
+    return sorted(found)
