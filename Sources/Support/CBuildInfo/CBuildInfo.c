@@ -4,4 +4,4 @@
 const char *strata_build_commit(void) { return STRATA_COMMIT; }
 
 // Raised with each release.
-const char *strata_version(void) { return "0.19.0"; }
+const char *strata_version(void) { return "0.20.0"; }

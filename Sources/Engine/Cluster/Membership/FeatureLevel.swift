@@ -7,7 +7,7 @@ import Base
 /// The feature levels that newer kinds of commands require.
 public enum FeatureLevel {
     /// The highest level that this version supports.
-    public static let supported: UInt32 = 9
+    public static let supported: UInt32 = 10
     /// Deletions that answer how many of their keys existed (kind 4 of the key-value group).
     public static let countingDelete: UInt32 = 1
     /// Changes of a member's address (tag 5 of the controller's commands).
