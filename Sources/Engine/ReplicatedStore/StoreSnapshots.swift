@@ -237,8 +237,8 @@ extension StoreSnapshots: ScrubbedSnapshotStore {
         do throws(StorageError) {
             return try store.scrub(&position, bytesMax: bytesMax)
         } catch {
-            if error.isDamage { throw SnapshotFailure("\(error)") }
-            return nil
+            let isUnreadable = if case .io(let cause) = error { cause.reason == .device } else { false }
+            throw SnapshotFailure("\(error)", isDamage: error.isDamage || isUnreadable)
         }
     }
 }

@@ -84,14 +84,17 @@ public final class HardStateFile: Sendable {
     }
 
     private let file: any File
+    private let fileSystem: any FileSystem
     private let state: Mutex<State>
     /// Never 0, which stands for "all is synced".
     private let powerCycle: UInt64
     /// Whether power may have failed while the log had unsynced writes, so that acknowledged entries may be lost.
     public let mayHaveLostWrites: Bool
 
-    private init(file: any File, newest: Slot, isSettled: Bool, powerCycle: UInt64) {
+    private init(file: any File, newest: Slot, isSettled: Bool, fileSystem: any FileSystem) {
         self.file = file
+        self.fileSystem = fileSystem
+        let powerCycle = fileSystem.powerCycle
         self.powerCycle = powerCycle == 0 ? .max : powerCycle
         let unsyncedIn = newest.record.unsyncedIn
         mayHaveLostWrites = unsyncedIn != 0 && (powerCycle == 0 || unsyncedIn != powerCycle)
@@ -116,7 +119,7 @@ public final class HardStateFile: Sendable {
         }
         let (newest, isSettled) = try newest(of: bytes, path)
         return HardStateFile(
-            file: file, newest: newest, isSettled: isSettled, powerCycle: fileSystem.powerCycle)
+            file: file, newest: newest, isSettled: isSettled, fileSystem: fileSystem)
     }
 
     /// Atomically replaces the file at `path` with one that holds `record`, for an operator's repair.
@@ -293,12 +296,19 @@ public final class HardStateFile: Sendable {
         for _ in 0..<2 where state.withLock({ !$0.isSettled || $0.newest.record != record }) { try store(record) }
     }
 
-    /// Returns whether a slot is damaged or can't be read. The next ``settle(_:)`` then writes both.
-    package func findDamage() -> Bool {
+    /// Returns whether a slot on the device is damaged or can't be read. The next ``settle(_:)`` then writes both.
+    /// - Throws: if the file is missing, or a failure says nothing about its content.
+    package func findDamage() throws(SegmentedLogError) -> Bool {
         // A write on another thread may tear one read.
         for _ in 0..<2 {
-            let bytes = (try? file.read(count: 2 * Self.slotBytes, at: 0)) ?? []
-            if Self.validSlots(in: bytes).count == 2 { return false }
+            do throws(FileIOError) {
+                let bytes = try DeviceFile(path, on: fileSystem).read(count: 2 * Self.slotBytes, at: 0)
+                if Self.validSlots(in: bytes).count == 2 { return false }
+            } catch {
+                guard error.operation == .read, error.reason == .device else {
+                    throw SegmentedLogError(.disk, "", path: path, cause: error)
+                }
+            }
         }
         state.withLock { ($0.owedWrites, $0.isSettled) = (2, false) }
         return true

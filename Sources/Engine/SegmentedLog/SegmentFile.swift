@@ -45,6 +45,9 @@ final class SegmentFile: File {
         }
     }
 
+    /// How many of the first `count` bytes are in the file, and don't wait here.
+    func written(of count: UInt64) -> UInt64 { waiting.withLock { $0.bytes.isEmpty ? count : min(count, $0.position) } }
+
     /// Writes the waiting bytes, and returns the backend's own file, which an I/O batch needs.
     func flushed() throws(FileIOError) -> any File {
         try flush()

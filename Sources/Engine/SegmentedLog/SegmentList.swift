@@ -39,6 +39,13 @@ struct SegmentList: Sendable {
         LogFloor(index: durableIndex, term: term(at: durableIndex) ?? 0, head: active.head.lastIndex)
     }
 
+    /// A position in the active segment before which all its durable entries lie, and few others.
+    var durablePosition: UInt64 {
+        let index = segments[segments.count - 1].index
+        let next = index.entries.partitioningIndex { index.index(of: $0) > durableIndex }
+        return next < index.entries.count ? UInt64(index.entries[next].position) : endPosition
+    }
+
     func checkHealth() throws(SegmentedLogError) {
         if let failure {
             throw SegmentedLogError(

@@ -93,35 +93,6 @@ extension SegmentedLog {
         return try read(from: index, through: index, maxBytes: 0).headers.first
     }
 
-    /// Checks about `bytesMax` bytes from an entry on. Unlike a read, it also checks the sync markers around the
-    /// entries, which a start needs.
-    /// - Returns: the entry to go on with, which is above `through` at the end; and the bytes of the checked entries.
-    package func scrub(from index: UInt64, through: UInt64, bytesMax: Int) throws(SegmentedLogError) -> (
-        next: UInt64, byteCount: Int
-    ) {
-        var (next, byteCount) = (index, 0)
-        _ = try consistently { () throws(SegmentedLogError) in
-            let plan = try state.withLock { state throws(SegmentedLogError) in
-                try state.checkHealth()
-                let position = state.segmentPosition(index: index)
-                let isFirst = index <= state.segments[position].head.lastIndex + 1
-                return ReadPlan(
-                    state, position, isFirst ? nil : state.segments[position].index.lastEntry(upToIndex: index))
-            }
-            // `collect` throws for any damage as long as its batch is empty, so keep the batch empty.
-            var nothing = FrameBatch()
-            (next, byteCount) = (index, 0)
-            _ = try collect(plan, into: &nothing, maxBytes: bytesMax) { header in
-                guard header.index >= index else { return .skip }
-                guard header.index <= through, byteCount < bytesMax else { return .stop }
-                (next, byteCount) = (header.index + 1, byteCount + header.frameByteCount)
-                return .skip
-            }
-            return nothing
-        }
-        return (byteCount > 0 ? next : max(index, through + 1), byteCount)
-    }
-
     /// The file range to read, captured under the lock.
     struct ReadPlan {
         var segment: Int
@@ -162,9 +133,9 @@ extension SegmentedLog {
     /// - Returns: true when `choose`, `maxBytes` or a damaged frame ended it, false at the end of the segment.
     func collect(
         _ plan: ReadPlan, into batch: inout FrameBatch, maxBytes: Int, window: ReadWindow? = nil,
-        _ choose: (FrameHeader) -> Choice
+        from opened: (any File)? = nil, _ choose: (FrameHeader) -> Choice
     ) throws(SegmentedLogError) -> Bool {
-        let file = try openFile(plan)
+        let file = if let opened { opened } else { try openFile(plan) }
         var scanner = SegmentScanner(file, from: plan.start, end: plan.end, windowBytes: windowBytes(for: maxBytes))
         if let window, window.path == plan.path, window.truncations == state.withLock({ $0.truncations }) {
             scanner.adopt(window.bytes, at: window.start)
@@ -216,7 +187,7 @@ extension SegmentedLog {
 
     /// Repeats a read if the log was truncated or trimmed meanwhile. After a truncation even a successful read is
     /// discarded, because it may mix old and new frames. A failure on an unchanged log is thrown.
-    private func consistently(
+    func consistently(
         _ read: () throws(SegmentedLogError) -> FrameBatch
     ) throws(SegmentedLogError) -> FrameBatch {
         while true {

@@ -82,26 +82,6 @@ extension SegmentedLog {
         _ = try beginSegment { $0.head.lastIndex < $0.end.lastIndex && $0.head.lastIndex + 1 < index }
     }
 
-    /// Writes the first marker of an active segment without entries again if it is damaged, because no trim can remove
-    /// that segment. Returns its path if it did.
-    package func mendEmptySegment() throws(SegmentedLogError) -> String? {
-        let isEmpty = { (state: borrowing SegmentList) in state.active.end.lastIndex == state.active.head.lastIndex }
-        // A busy log's writer is not held up.
-        guard state.withLock({ isEmpty($0) }) else { return nil }
-        return try mutate { _ throws(SegmentedLogError) in
-            let found = try state.withLock { state throws(SegmentedLogError) in
-                try state.checkHealth()
-                return isEmpty(state) ? (state.active.head, state.activeFile) : nil
-            }
-            guard let (head, file) = found else { return nil }
-            let marker = Self.marker(end: head, durableIndex: head.lastIndex, position: 0).encoded
-            // The write also repairs a sector that can't be read.
-            guard (try? file.read(count: marker.count, at: 0)) != marker else { return nil }
-            try onDisk { () throws(FileIOError) in try file.write(bytes: marker, at: 0, durability: .power) }
-            return file.path
-        }
-    }
-
     private func beginSegment(if isWanted: (Segment) -> Bool) throws(SegmentedLogError) -> Bool {
         try mutate { writer throws(SegmentedLogError) in
             let (active, file) = try state.withLock { state throws(SegmentedLogError) in

@@ -1,16 +1,22 @@
-// Reads a store's files in small steps and checks their checksums, so that damage is found before a read needs the
-// data. It delays neither readers nor writers. Its calls block on the disk.
+// Reads a store's files from the device in small steps and checks their checksums, so that damage is found before a
+// read needs the data. It takes no lock for a read. It must never skip a live file that it fails to read. Its calls
+// block on the disk.
 package import Base
 internal import FileIO
 internal import Synchronization
 
 extension KeyValueStore {
-    /// Checks about `bytesMax` bytes from `position` on.
+    /// Checks about `bytesMax` bytes from `position` on, as the device holds them.
     /// - Returns: the bytes read; nil if all files were read.
+    /// - Throws: `readOnly`, and never damage, while the store is being replaced.
     package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(StorageError) -> Int? {
-        let store: any KeyValueStore = (self as? SwitchableStore)?.current ?? self
-        if let store = store as? LSMStore { return try store.scrubTable(&position, bytesMax: bytesMax) }
-        return try (store as? HashLogStore)?.scrubDataFile(&position, bytesMax: bytesMax)
+        if let store = self as? LSMStore { return try store.scrubTable(&position, bytesMax: bytesMax) }
+        if let store = self as? HashLogStore { return try store.scrubDataFile(&position, bytesMax: bytesMax) }
+        guard let switchable = self as? SwitchableStore else { preconditionFailure("only the engines are scrubbed") }
+        let store = switchable.current
+        let outcome = Result { () throws(StorageError) in try store.scrub(&position, bytesMax: bytesMax) }
+        guard switchable.keeps(store) else { throw .readOnly("the store is being replaced") }
+        return try outcome.get()
     }
 
     /// Checks the metadata files (manifest or checkpoint), and rewrites them from memory if one is damaged. Returns the
@@ -26,45 +32,52 @@ extension KeyValueStore {
 
 extension LSMStore {
     fileprivate func scrubTable(_ position: inout ScrubPosition, bytesMax: Int) throws(StorageError) -> Int? {
-        let tables = tree.current.version.levels.flatMap(\.self)
-        guard let table = position.next(of: tables, number: \.metadata.number) else { return nil }
-        let (offset, size) = (position.offset, table.metadata.fileSize)
-        // A snapshot may have brought a shorter table with the same number.
-        guard offset <= size else { return nil }
-        if offset == 0 { try checkName(of: table) }
-        let count = Int(min(UInt64(bytesMax), size - offset))
-        let bytes = try disk { () throws(FileIOError) in try table.file.read(count: count, at: offset) }
-        guard position.add(bytes, ofFileWith: size, checksum: table.metadata.checksum) else {
-            throw .corruption(path: table.file.path, position: 0, detail: "the table does not match its checksum")
+        let next = position.next(of: tree.current.version.levels.flatMap(\.self).map(\.metadata)) {
+            ScrubPosition.File(number: $0.number, edition: UInt64($0.checksum), byteCount: $0.fileSize)
         }
-        return count
-    }
-
-    /// Throws if a live table's file was deleted. An open file stays readable, so only the next start would notice.
-    private func checkName(of table: Table) throws(StorageError) {
-        let folder = versions.space.folder
-        let path = folder.path(StoreFile.table(table.metadata.number).name)
-        guard try !disk({ () throws(FileIOError) in try folder.fileSystem.exists(path) }) else { return }
-        // A compaction removes its inputs from the version before it deletes them.
-        if tree.current.version.levels.joined().contains(where: { $0 === table }) { throw .missingFile(path: path) }
+        guard let table = next else { return nil }
+        let (offset, size) = (position.offset, table.fileSize)
+        do throws(StorageError) {
+            let file = try versions.space.folder.openOnDevice(StoreFile.table(table.number).name)
+            let count = Int(min(UInt64(bytesMax), size - min(size, offset)))
+            let (bytes, found) = try disk { () throws(FileIOError) in
+                (try file.read(count: count, at: offset), try file.size())
+            }
+            guard found == size, position.add(bytes, ofFileWith: size, checksum: table.checksum) else {
+                throw .corruption(path: file.path, position: 0, detail: "the table does not match its checksum")
+            }
+            return bytes.count
+        } catch {
+            // A compaction removes its inputs from the version before it deletes them.
+            if tree.current.version.levels.joined().contains(where: { $0.metadata.number == table.number }) {
+                throw error
+            }
+            return 0
+        }
     }
 }
 
 extension HashLogStore {
     fileprivate func scrubDataFile(_ position: inout ScrubPosition, bytesMax: Int) throws(StorageError) -> Int? {
-        // The newest bytes may still be in a buffer.
-        let files = log.state.withLock { $0.files.all.map { (data: $0.data, end: $0.syncedBytes) } }
-        guard let (data, end) = position.next(of: files, number: { UInt64($0.data.number) }) else { return nil }
-        if position.offset == 0 {
-            try maintenance.withLock { (maintenance) throws(StorageError) in
-                try maintenance.checkHeader(of: data.number)
-            }
+        let (files, store) = log.state.withLock { ($0.files.written, $0.files.store) }
+        let next = position.next(of: files) {
+            ScrubPosition.File(number: UInt64($0.number), edition: opening, byteCount: $0.bytes)
         }
+        guard let file = next else { return nil }
+        let tail = DeviceFile.Tail(of: file.data.file, synced: file.syncedBytes, written: file.bytes)
         let start = max(position.offset, UInt64(DataFile.headerBytes))
-        var scanner = RecordScanner(data, from: start, end: end)
-        while scanner.position - start < UInt64(bytesMax), try scanner.next({ _, _, _ in }) {}
-        if scanner.position < end { position.offset = scanner.position } else { position.finishFile() }
-        return Int(scanner.position - start)
+        do throws(StorageError) {
+            let stored = try folder.openOnDevice(HashLogFile.data(file.number).name, tail: file.isSealed ? nil : tail)
+            var scanner = RecordScanner(
+                try DataFile.opened(stored, number: file.number, store: store), from: start, end: file.bytes)
+            while scanner.position - start < UInt64(bytesMax), try scanner.next({ _, _, _ in }) {}
+            position.advance(to: scanner.position, of: file.bytes)
+            return Int(scanner.position - start)
+        } catch {
+            // A merge removes its inputs from the state before it deletes them.
+            if log.state.withLock({ $0.files[file.number] != nil }) { throw error }
+            return 0
+        }
     }
 }
 

@@ -39,6 +39,15 @@ struct StoreFolder: Sendable {
         return try disk { () throws(FileIOError) in try fileSystem.open(path, mode) }
     }
 
+    /// Opens a file that must exist, for reads from the device.
+    func openOnDevice(_ name: String, tail: DeviceFile.Tail? = nil) throws(StorageError) -> any File {
+        do throws(FileIOError) {
+            return try DeviceFile(path(name), on: fileSystem, tail: tail)
+        } catch {
+            throw error.reason == .notFound ? .missingFile(path: path(name)) : .io(error)
+        }
+    }
+
     /// Removes a file that nothing names. A failure is harmless, because opening the store removes such files too.
     func discard(_ name: String) { try? fileSystem.remove(path(name)) }
 

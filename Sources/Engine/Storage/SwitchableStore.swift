@@ -132,11 +132,13 @@ public final class SwitchableStore: KeyValueStore {
         do throws(StorageError) {
             return try step(store)
         } catch {
-            let isGone = state.withLock { $0.isSwitching || $0.current !== store }
-            if isGone { return false }
+            guard keeps(store) else { return false }
             throw error
         }
     }
+
+    /// Whether `store` is the current one, and is not being replaced.
+    func keeps(_ store: any KeyValueStore) -> Bool { state.withLock { !$0.isSwitching && $0.current === store } }
 
     /// Postpones or resumes the current store's compaction. A replacement does not inherit the setting.
     public func putOffCompaction(_ isPutOff: Bool) { current.putOffCompaction(isPutOff) }

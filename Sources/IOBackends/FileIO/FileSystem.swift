@@ -240,10 +240,11 @@ extension FileSystem {
         return size <= bytesMax ? try file.read(count: Int(size), at: 0) : []
     }
 
-    /// Like ``readFile(_:bytesMax:)``, but a file with a sector that can't be read also comes back empty.
+    /// Like ``readFile(_:bytesMax:)``, but from the device. A file with a sector that can't be read at the second try
+    /// also comes back empty.
     package func scrubFile(_ path: String, bytesMax: Int) throws(FileIOError) -> [UInt8]? {
         do throws(FileIOError) {
-            return try readFile(path, bytesMax: bytesMax)
+            return try device.readFile(path, bytesMax: bytesMax)
         } catch {
             guard error.operation == .read, error.reason == .device else { throw error }
             return []

@@ -12,13 +12,16 @@ package final class PosixFile: File {
     package let path: String
     /// Closed in `deinit`.
     package let descriptor: Int32
+    /// Whether the descriptor bypasses the page cache.
+    package let isDirect: Bool
     private let isReadOnly: Bool
     private let kernel: PosixKernel
 
-    init(descriptor: Int32, path: String, isReadOnly: Bool, kernel: PosixKernel) {
+    init(descriptor: Int32, path: String, isReadOnly: Bool, isDirect: Bool, kernel: PosixKernel) {
         self.descriptor = descriptor
         self.path = path
         self.isReadOnly = isReadOnly
+        self.isDirect = isDirect
         self.kernel = kernel
     }
 
@@ -52,6 +55,8 @@ package final class PosixFile: File {
             if count == 0 { break }
             if count > 0 {
                 done += count
+                // A direct read that ends inside a block has met the file's end. It can't go on from there.
+                if isDirect, done % FileCaching.alignmentBytes != 0 { break }
             } else if errno != EINTR {
                 throw FileIOError(operation: .read, path: path, errno: errno)
             }

@@ -57,7 +57,8 @@ public final class PosixFileSystem: FileSystem {
         // Without O_NONBLOCK, a named pipe would hold a reader until somebody writes to it.
         let opening = mode == .read ? flags | O_NONBLOCK : flags
         let descriptor = try retrying(.open, path) { Glibc.open(path, opening, 0o600) }
-        let file = PosixFile(descriptor: descriptor, path: path, isReadOnly: mode == .read, kernel: kernel)
+        let file = PosixFile(
+            descriptor: descriptor, path: path, isReadOnly: mode == .read, isDirect: caching == .direct, kernel: kernel)
         let status = try file.status(for: .open)
         guard status.st_mode & S_IFMT != S_IFDIR else {
             throw FileIOError(operation: .open, path: path, errno: EISDIR)

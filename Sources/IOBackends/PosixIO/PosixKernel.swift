@@ -75,6 +75,8 @@ extension FileIOError {
             case EROFS: .readOnly
             case EMFILE, ENFILE: .tooManyOpenFiles
             case EIO: .device
+            // A direct read gets the block layer's own errors, which the page cache turns into EIO.
+            case ENODATA, EILSEQ, EREMOTEIO: operation == .read ? .device : .other
             default: .other
             }
         self.init(

@@ -40,7 +40,8 @@ enum UringBatch {
     private static func request(
         _ operation: FileOperation, _ vectors: inout [UnsafeMutablePointer<iovec>]
     ) -> UringRequest? {
-        guard let descriptor = descriptor(operation.file) else { return nil }
+        guard let file = posixFile(operation.file) else { return nil }
+        let descriptor = file.descriptor
         switch operation.kind {
         case .sync:
             return UringRequest(operation: .sync, descriptor: descriptor, memory: nil, count: 0, position: 0)
@@ -48,7 +49,7 @@ enum UringBatch {
             guard !buffer.isEmpty, position <= UInt64(Int64.max) else { return nil }
             return UringRequest(
                 operation: .read, descriptor: descriptor, memory: buffer.baseAddress, count: buffer.count,
-                position: position)
+                position: position, isDirect: file.isDirect)
         case .write(let buffers, let position, let durability):
             let filled = buffers.filter { !$0.isEmpty }
             guard !filled.isEmpty, filled.count <= vectorsMax, position <= UInt64(Int64.max) else { return nil }
@@ -65,10 +66,10 @@ enum UringBatch {
         }
     }
 
-    private static func descriptor(_ file: any File) -> Int32? {
+    private static func posixFile(_ file: any File) -> PosixFile? {
         switch file {
-        case let file as UringFile: file.base.descriptor
-        case let file as PosixFile: file.descriptor
+        case let file as UringFile: file.base
+        case let file as PosixFile: file
         default: nil
         }
     }

@@ -1,6 +1,7 @@
 // One request as the ring sees it: plain numbers and pointers, so that a batch of them is one block of memory. It knows
 // how to fill a submission entry and what is left after a short transfer; it never talks to the kernel itself.
 import CLiburing
+import FileIO
 import Glibc
 import Synchronization
 
@@ -20,6 +21,7 @@ struct UringRequest {
     var count: Int
     var position: UInt64
     var isDurable = false
+    var isDirect: Bool = false
     /// Bytes moved so far.
     var moved = 0
     /// errno of the failed request, 0 while there is none.
@@ -60,6 +62,8 @@ struct UringRequest {
         advance(by: Int(result))
         // A read of nothing is the end of the file.
         if count == 0 || (operation == .read && result == 0) { return false }
+        // So is a direct read that ends inside a block. It can't go on from there, even if the file has grown.
+        if operation == .read, isDirect, moved % FileCaching.alignmentBytes != 0 { return false }
         guard result > 0 else {
             failure = EIO
             return false

@@ -122,6 +122,18 @@ struct BaseFile: Hashable, Sendable {
         return batches
     }
 
+    /// Checks the next bytes of the file on the device, and returns their count.
+    func scrub(
+        _ position: inout ScrubPosition, bytesMax: Int, in folder: String, _ fileSystem: any FileSystem
+    ) throws(SegmentedLogError) -> Int {
+        let (file, start) = (try open(in: folder, fileSystem.device), position.offset)
+        let bytes = try Self.read(file, start..<min(start + UInt64(bytesMax), byteCount))
+        guard try onDisk({ () throws(FileIOError) in try file.size() }) == byteCount,
+            position.add(bytes, ofFileWith: byteCount, checksum: checksum)
+        else { throw Self.damage("its checksum does not match", file.path) }
+        return bytes.count
+    }
+
     private func open(in folder: String, _ fileSystem: any FileSystem) throws(SegmentedLogError) -> any File {
         do throws(FileIOError) {
             return try fileSystem.open("\(folder)/\(name)", .read)

@@ -18,7 +18,7 @@ extension BaseFolder {
     /// offsets of lost records become holes.
     /// - Returns: the ranges of offsets whose cleaned records are known to be lost.
     package func salvage(_ damaged: String?, before log: SegmentedLog) throws(SegmentedLogError) -> [Range<UInt64>] {
-        let old = damaged.flatMap { try? readManifest(in: $0) }
+        let old = damaged.flatMap { try? readManifest(in: $0, on: fileSystem) }
         let names = try onDisk { () throws(FileIOError) in try damaged.map(fileSystem.list) ?? [] }
         var manifest = BaseManifest()
         var lost: [Range<UInt64>] = []

@@ -35,12 +35,12 @@ package struct BaseFolder: Sendable {
 
     /// Reads the manifest and the files' indexes in a folder, and changes nothing. Nil without a manifest.
     func read(in folder: String) throws(SegmentedLogError) -> BaseManifest? {
-        guard var manifest = try readManifest(in: folder) else { return nil }
+        guard var manifest = try readManifest(in: folder, on: fileSystem) else { return nil }
         try manifest.openFiles { (file) throws(SegmentedLogError) in try file.opened(in: folder, fileSystem) }
         return manifest
     }
 
-    func readManifest(in folder: String) throws(SegmentedLogError) -> BaseManifest? {
+    func readManifest(in folder: String, on fileSystem: any FileSystem) throws(SegmentedLogError) -> BaseManifest? {
         let file = "\(folder)/\(Self.manifestName)"
         let bytes = try onDisk { () throws(FileIOError) in
             try fileSystem.readFile(file, bytesMax: BaseManifest.bytesMax)

@@ -1,6 +1,7 @@
 // The cleaned records of one partition, and the rounds that this replica has yet to carry out. Readers take the
 // manifest as a value and need no lock while they read. The cleaner, the trimmer and a received snapshot change it, one
 // at a time. The log must never be trimmed beyond what the manifest on disk covers.
+import Base
 import Cluster
 import FileIO
 import Records
@@ -125,6 +126,27 @@ package final class PartitionBase: Sendable {
         }
     }
 
+    /// Checks about `bytesMax` bytes of the files from `position` on, as the device holds them. Blocks.
+    /// - Returns: the bytes read; nil if all files were read.
+    /// - Throws: `outOfRange` while the base is replaced.
+    func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SegmentedLogError) -> Int? {
+        let (files, generation, isOpen) = state.withLock { ($0.manifest.files, $0.generation, $0.isOpen) }
+        guard isOpen else { throw Self.replaced }
+        let next = position.next(of: files) {
+            ScrubPosition.File(number: $0.number, edition: UInt64($0.checksum), byteCount: $0.byteCount)
+        }
+        guard let next else { return nil }
+        do throws(SegmentedLogError) {
+            return try next.scrub(&position, bytesMax: bytesMax, in: folder.path, folder.fileSystem)
+        } catch {
+            let now = view
+            guard now.generation == generation else { throw Self.replaced }
+            // The cleaner takes a file out of the manifest before it deletes it.
+            if now.manifest.files.contains(where: { $0.number == next.number }) { throw error }
+            return 0
+        }
+    }
+
     private static let replaced: SegmentedLogError = SegmentedLogError(
         .outOfRange, "the partition's files are being replaced or removed")
 
@@ -183,7 +205,7 @@ package final class PartitionBase: Sendable {
             let (manifest, isOpen) = state.withLock { ($0.manifest, $0.isOpen) }
             guard isOpen, manifest != BaseManifest() else { return nil }
             do throws(SegmentedLogError) {
-                if try folder.readManifest(in: folder.path) != nil { return nil }
+                if try folder.readManifest(in: folder.path, on: folder.fileSystem.device) != nil { return nil }
             } catch {
                 guard error.isDamage || error.cause?.reason == .device else { throw error }
             }

@@ -382,24 +382,11 @@ extension PartitionSnapshots: ScrubbedSnapshotStore {
     }
 
     package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int? {
-        guard let file = position.next(of: baseFiles, number: \.number) else { return nil }
-        let (path, count) = (
-            "\(partition.log.path)/\(file.name)",
-            Int(min(UInt64(bytesMax), file.byteCount - min(file.byteCount, position.offset)))
-        )
-        var problem = "its checksum does not match"
-        do throws(FileIOError) {
-            let bytes = try fileSystem.open(path, .read).read(count: count, at: position.offset)
-            if position.add(bytes, ofFileWith: file.byteCount, checksum: file.checksum) { return count }
+        do throws(SegmentedLogError) {
+            return try partition.base?.scrub(&position, bytesMax: bytesMax)
         } catch {
-            guard error.reason == .notFound || error.reason == .device else { return nil }
-            problem = error.description
+            throw SnapshotFailure("\(error)", isDamage: error.isDamage || error.cause?.reason == .device)
         }
-        // The cleaner or a snapshot may have replaced the file meanwhile.
-        guard baseFiles.contains(where: { $0.number == file.number && $0.checksum == file.checksum }) else {
-            return count
-        }
-        throw SnapshotFailure("\(BaseFile.damage(problem, path))")
     }
 }
 

@@ -24,7 +24,7 @@ struct ReplicaMetadata: Sendable {
         damaged += try mendNodeFiles?() ?? []
         if try store.membershipFile.mend(from: members, log: log) { damaged.append(store.membershipFile.path) }
         if let path = try log.mendEmptySegment() { damaged.append(path) }
-        if hardState.findDamage() { damaged.append(hardState.path) }
+        if try hardState.findDamage() { damaged.append(hardState.path) }
         return damaged
     }
 }

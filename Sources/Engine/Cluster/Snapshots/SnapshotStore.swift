@@ -68,9 +68,9 @@ package protocol ScrubbedSnapshotStore: SnapshotStore {
     var stateBytes: UInt64 { get }
     /// The folder of the files, unless it is the log's.
     var stateFolder: String? { get }
-    /// Checks about `bytesMax` bytes from `position` on. Blocks.
-    /// - Returns: the bytes read; nil if all files were read, or if they can't be read now.
-    /// - Throws: only for damage.
+    /// Checks about `bytesMax` bytes from `position` on, as the device holds them. Blocks.
+    /// - Returns: the bytes read; nil if all files were read.
+    /// - Throws: if the bytes were not found whole. ``SnapshotFailure/isDamage`` says whether the files are the cause.
     func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int?
     /// Checks the small files that only a start reads, and rewrites the damaged ones from memory. Blocks.
     /// - Returns: their paths.
@@ -102,9 +102,13 @@ public struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
     public var description: String
     /// The bytes that the disk lacks for a snapshot, if that is the cause.
     var lackingBytes: UInt64?
+    /// Whether a scrub has found a file altered, missing or unreadable (EIO). Other failures prove nothing.
+    package var isDamage: Bool = false
 
     /// Creates a failure with a message.
     public init(_ description: String) { self.description = description }
+
+    package init(_ description: String, isDamage: Bool) { (self.description, self.isDamage) = (description, isDamage) }
 }
 
 /// A group's background task: it reads, writes or checks snapshot files, or trims the log.

@@ -59,6 +59,15 @@ struct DataFileSet: Sendable {
     /// The files in the order of their numbers.
     var all: [FileState] { (Array(others.values) + (active.map { [$0] } ?? [])).sorted { $0.number < $1.number } }
 
+    /// Like ``all``, but the active file's size leaves out the bytes that wait in the buffer.
+    var written: [FileState] {
+        all.map { file in
+            var file = file
+            if file.phase == .active { file.bytes = bufferStart }
+            return file
+        }
+    }
+
     /// The sealed files that wait for a checkpoint.
     var unsettledCount: Int { others.values.count { $0.phase == .sealed } }
 

@@ -87,7 +87,7 @@ struct HashLogMaintenance: ~Copyable, Sendable {
     mutating func mendCheckpoint() throws(StorageError) -> String? {
         guard failure == nil else { return nil }
         do throws(StorageError) {
-            if try HashLogCheckpoint.read(directory: folder.directory, fileSystem: folder.fileSystem) != nil {
+            if try HashLogCheckpoint.read(directory: folder.directory, fileSystem: folder.fileSystem.device) != nil {
                 return nil
             }
         } catch {
@@ -95,13 +95,6 @@ struct HashLogMaintenance: ~Copyable, Sendable {
         }
         try checkpoint()
         return folder.path(HashLogCheckpoint.name)
-    }
-
-    /// Throws if a data file of the store has lost its name or its header. Only a start needs those.
-    func checkHeader(of number: UInt32) throws(StorageError) {
-        let (file, store) = log.state.withLock { ($0.files[number], $0.files.store) }
-        guard failure == nil, let file, file.syncedBytes >= DataFile.headerBytes else { return }
-        _ = try DataFile.opened(folder.open(HashLogFile.data(number).name, .read), number: number, store: store)
     }
 
     /// Ignores errors, because a hint only speeds up the next open.

@@ -9,7 +9,12 @@ internal import Synchronization
 ///
 /// `scan` and `stateHash` read every key and sort: O(n log n), because a hash index has no order.
 public final class HashLogStore: KeyValueStore {
+    private static let openings: Atomic<UInt64> = Atomic(0)
+
     private let options: HashLogOptions
+    let folder: StoreFolder
+    /// Tells this store from the others that the process has opened, whose files may have the same numbers.
+    let opening: UInt64 = HashLogStore.openings.add(1, ordering: .relaxed).newValue
     /// Writes checkpoints and merges files. Its lock is taken before that of `log`.
     let maintenance: Mutex<HashLogMaintenance>
     /// The index and the data files.
@@ -37,6 +42,7 @@ public final class HashLogStore: KeyValueStore {
 
     init(log: SharedHashLog, folder: StoreFolder, options: HashLogOptions, lock: any DirectoryLock) {
         self.options = options
+        self.folder = folder
         self.log = log
         maintenance = Mutex(HashLogMaintenance(log: log, folder: folder, options: options, lock: lock))
     }

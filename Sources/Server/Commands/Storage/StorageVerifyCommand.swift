@@ -27,11 +27,11 @@ struct StorageVerifyCommand: ParsableCommand {
     func run() throws {
         try checkJournal()
         let files = try StorageCommand.attempt { () throws(StorageError) in
-            try StorageInspection.verify(directory, fileSystem: PosixFileSystem())
+            try StorageInspection.verify(directory, fileSystem: PosixFileSystem().device)
         }
         let logs: [SegmentedLog.Verification]
         do throws(SegmentedLogError) {
-            logs = try SegmentedLog.verifyAll(below: directory, fileSystem: PosixFileSystem())
+            logs = try SegmentedLog.verifyAll(below: directory, fileSystem: PosixFileSystem().device)
         } catch {
             throw CommandError.failed(error.description)
         }
@@ -44,12 +44,12 @@ struct StorageVerifyCommand: ParsableCommand {
         let contradictions: [String]
         do throws(NodeError) {
             contradictions = try EvidenceCheck.contradictions(
-                in: directory, logs: logs, fileSystem: PosixFileSystem())
+                in: directory, logs: logs, fileSystem: PosixFileSystem().device)
         } catch {
             throw CommandError.failed(error.description)
         }
         for contradiction in contradictions { StandardOutput.write("contradiction: \(contradiction)") }
-        let doubts = try DataFolder.doubts(in: directory, fileSystem: PosixFileSystem())
+        let doubts = try DataFolder.doubts(in: directory, fileSystem: PosixFileSystem().device)
         for doubt in doubts { StandardOutput.write(doubt) }
         let damaged = files.count { $0.fault != nil } + logs.count { $0.isDamaged }
         let all = "\(files.count) files and \(logs.count) logs"
@@ -71,7 +71,7 @@ struct StorageVerifyCommand: ParsableCommand {
     private func checkJournal() throws {
         let unsettled: [String]
         do throws(SegmentedLogError) {
-            unsettled = try LogJournal.unsettledFiles(directory: directory, fileSystem: PosixFileSystem())
+            unsettled = try LogJournal.unsettledFiles(directory: directory, fileSystem: PosixFileSystem().device)
         } catch {
             throw CommandError.failed(
                 error.description + (error.isDamage ? "; any log may lack its newest entries" : ""))

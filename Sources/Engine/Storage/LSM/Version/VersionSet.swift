@@ -137,7 +137,7 @@ final class VersionSet: Sendable {
         space.discard(exchange(&durable.orphans, with: []))
     }
 
-    /// Reads CURRENT and the manifest as a start would, and writes them anew if they are damaged.
+    /// Reads CURRENT and the manifest from the device, as a start would, and writes them anew if they are damaged.
     /// - Returns: the damaged file.
     func mendManifest() throws(StorageError) -> String? {
         let damaged = try durable.withLock { (durable) throws(StorageError) -> String? in
@@ -145,9 +145,10 @@ final class VersionSet: Sendable {
             let folder = space.folder
             var name = StoreFile.current.name
             do throws(StorageError) {
-                if let number = try CurrentFile.read(directory: folder.directory, fileSystem: folder.fileSystem) {
+                let device = folder.fileSystem.device
+                if let number = try CurrentFile.read(directory: folder.directory, fileSystem: device) {
                     name = Manifest.name(number)
-                    let stored = try Manifest.load(from: folder.open(name, .read), number: number)
+                    let stored = try Manifest.load(from: folder.openOnDevice(name), number: number)
                     // A manifest that was cut still loads. One whose last edit has failed may be ahead.
                     if stored.tables == durable.state.tables || durable.manifest.wantsRewrite { return nil }
                 }
