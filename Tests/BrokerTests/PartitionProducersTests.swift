@@ -27,7 +27,7 @@ import Testing
         let files: PartitionSnapshots
         let machine: PartitionMachine
 
-        init(_ fileSystem: SimulatedFileSystem) throws {
+        init(_ fileSystem: SimulatedFileSystem, isWhole: Bool = true) throws {
             var options = SegmentedLog.Options()
             options.segmentBytes = 16 * 1024
             log = try SegmentedLog.open(directory: folder, fileSystem: fileSystem, options: options)
@@ -35,7 +35,7 @@ import Testing
             files = PartitionSnapshots(
                 partition: partition, membershipFile: MembershipFile(path: "data/members", fileSystem: fileSystem),
                 fileSystem: fileSystem, blocking: DirectExecutor()
-            ) { Issue.record("the log is whole: \($0)") }
+            ) { #expect(!isWhole, "the log is whole: \($0)") }
             machine = PartitionMachine(partition: partition, files: files)
             // Like a host after a start, pass only the last entry to the machine.
             if let last = try log.header(at: log.lastIndex) { machine.advance(to: last) }
@@ -107,6 +107,32 @@ import Testing
         #expect(after.partition.producers == nil, "nothing is read before somebody asks")
         Self.expectKnown(after, batches: 90)
         #expect(after.partition.producers?.table == before.partition.producers?.table)
+    }
+
+    @Test(arguments: [FileIOError.Reason.device, .other], 1...2)
+    func failedReadsOfTheFileLoseNoProducer(reason: FileIOError.Reason, failures: Int) throws {
+        let fileSystem = SimulatedFileSystem(seed: 1)
+        let before = try Node(fileSystem)
+        try before.write(Self.batch(9, 0))
+        try Self.write(0..<30, to: before)
+        try before.files.flush()
+        try before.log.trim(before: 20)
+        let after = try Node(fileSystem)
+        for _ in 0..<failures { fileSystem.failNext(operation: .read, reason: reason, pathSuffix: "producers") }
+        for _ in 0..<2 { after.files.readInBackground() }
+        #expect(after.partition.producers?.table == before.partition.producers?.table)
+    }
+
+    @Test func wrongBytesThatPassAreForgottenAfterAScrub() throws {
+        let fileSystem = SimulatedFileSystem(seed: 1)
+        try Self.write(0..<30, to: Node(fileSystem))
+        let after = try Node(fileSystem, isWhole: false)
+        let path = Self.folder + "/00000000000000000000.log"
+        try fileSystem.damage(path, at: 200, mask: 1)
+        guard case .answer(.failure) = after.admit(Self.batch(0, 10)) else { throw SnapshotFailure("it was admitted") }
+        try fileSystem.damage(path, at: 200, mask: 1)
+        #expect(try after.files.mendMetadata().isEmpty)
+        Self.expectKnown(after, batches: 30)
     }
 
     @Test func aBatchInFlightIsNotCalledWritten() throws {

@@ -19,6 +19,17 @@ import Testing
         #expect(again.firstIndex == log.firstIndex && again.lastIndex == log.lastIndex)
     }
 
+    @Test func oneFailedReadDoesNotFailATruncation() throws {
+        let files = SimulatedFileSystem(seed: 1)
+        let log = try SegmentedLog.open(directory: "log", fileSystem: files, options: SegmentedLogTests.smallOptions())
+        var model = LogModel()
+        try log.append(model.grow(frames: 5, seed: 1), durability: .power)
+        files.failNext(operation: .read, reason: .device)
+        try log.truncate(from: 3)
+        model.truncate(from: 3)
+        try model.check(log)
+    }
+
     @Test func aResetOnAFullDiskPoisonsTheLog() throws {
         let files = SimulatedFileSystem(seed: 1)
         let options = SegmentedLogTests.smallOptions()

@@ -335,13 +335,16 @@ extension Partition {
         state.withLock { $0.producers.finishReading(table, end: $0.highWatermark) }
     }
 
-    /// - Parameter damage: a permanent failure; if nil, the next use of the table retries the load.
+    /// - Parameter damage: a failure that lasts until the next scrub; if nil, the next use retries the load.
     func failReadingProducers(_ damage: String?) {
         state.withLock { state in
             state.producers.abandonReading()
             state.producersFailure = damage
         }
     }
+
+    /// Lets the next use of the table try the load again.
+    func forgetProducersFailure() { state.withLock { $0.producersFailure = nil } }
 
     /// Adopts the producer table of a received snapshot, which has replaced the log.
     func install(_ table: ProducerTable, at point: SnapshotPoint, nextOffset: UInt64) {

@@ -18,7 +18,13 @@ extension SegmentedLog {
                     path: directory)
             }
             let target = state.withLock { $0.segmentPosition(index: index) }
-            let cut = try findCut(segment: target, index: index)
+            let cut: (position: UInt64, end: LogEnd)
+            do throws(SegmentedLogError) {
+                cut = try findCut(segment: target, index: index)
+            } catch {
+                // A failure here poisons the log, so one failed read is not enough.
+                cut = try findCut(segment: target, index: index)
+            }
             try dropSegments(after: target)
             // Update the state before the file, so that a concurrent read that fails sees the truncation.
             let (stem, file) = state.withLock {

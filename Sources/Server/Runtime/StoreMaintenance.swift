@@ -42,7 +42,8 @@ final class StoreMaintenance: Sendable {
             var applied = store.applied.index
             run(store, compactions, pause, idleInterval: Self.idleInterval) { () throws(StorageError) in
                 let index = store.applied.index
-                if exchange(&applied, with: index) != index { flushWakeup.wake() }
+                // A flush that has failed to read pauses for a number of calls, and writers may be waiting for it.
+                if exchange(&applied, with: index) != index || store.needsBackpressure { flushWakeup.wake() }
                 return try compactAndRest(store, pause)
             }
         }

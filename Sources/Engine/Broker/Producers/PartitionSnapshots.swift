@@ -127,11 +127,16 @@ public final class PartitionSnapshots: SnapshotStore {
             if partition.log.hasCommands { partition.expectTransactions() }
             if let known = partition.producers { return known }
             guard let end = partition.beginReadingProducers() else { continue }
-            var table = read ?? stored() ?? ProducerTable()
+            var table = ProducerTable()
             do throws(SegmentedLogError) {
+                if let known = read {
+                    table = known
+                } else if let saved = try stored() {
+                    table = saved
+                }
                 try follow(&table, through: end)
             } catch {
-                let failure = SnapshotFailure("the producers of \(partition.title) can't be read: \(error)")
+                let failure = unreadable(error)
                 partition.failReadingProducers(error.isDamage ? failure.description : nil)
                 if error.isDamage { damaged(error) }
                 throw failure
@@ -145,15 +150,30 @@ public final class PartitionSnapshots: SnapshotStore {
     func readTransactions() throws(SnapshotFailure) {
         let doubts = partition.transactionDoubts
         // The log comes first: it loses its announcement only after the file has it.
-        if !partition.log.hasCommands, stored().map({ !$0.transactions.isUsed }) ?? (partition.log.firstIndex == 1) {
-            return partition.noteNoTransactions(at: doubts)
+        if !partition.log.hasCommands {
+            let table: ProducerTable?
+            do throws(SegmentedLogError) { table = try stored() } catch { throw unreadable(error) }
+            if table.map({ !$0.transactions.isUsed }) ?? (partition.log.firstIndex == 1) {
+                return partition.noteNoTransactions(at: doubts)
+            }
         }
         _ = try exclusively { () throws(SnapshotFailure) in try known() }
     }
 
+    private func unreadable(_ error: SegmentedLogError) -> SnapshotFailure {
+        SnapshotFailure("the producers of \(partition.title) can't be read: \(error)")
+    }
+
     /// Returns the saved table; nil if the file is missing or damaged.
-    private func stored() -> ProducerTable? {
-        let bytes = try? fileSystem.readFile(folder.file, bytesMax: SnapshotFolder.fileBytesMax)
+    private func stored() throws(SegmentedLogError) -> ProducerTable? {
+        let (path, bytesMax) = (folder.file, SnapshotFolder.fileBytesMax)
+        if let bytes = try? fileSystem.readFile(path, bytesMax: bytesMax),
+            let table = ProducerTable(encoded: bytes, for: group)
+        {
+            return table
+        }
+        // The log may lack what the file knows, so only the device can show that the file is lost.
+        let bytes = try onDisk { () throws(FileIOError) in try fileSystem.scrubFile(path, bytesMax: bytesMax) }
         return bytes.flatMap { ProducerTable(encoded: $0, for: group) }
     }
 
@@ -369,7 +389,9 @@ extension PartitionSnapshots: ScrubbedSnapshotStore {
     package var stateFolder: String? { nil }
 
     package func mendMetadata() throws -> [String] {
-        try [partition.base?.mendManifest(), mendTable()].compactMap(\.self)
+        // The scrub has just judged the log. If the damage that a load has met is still there, the next one meets it.
+        partition.forgetProducersFailure()
+        return try [partition.base?.mendManifest(), mendTable()].compactMap(\.self)
     }
 
     private func mendTable() throws -> String? {

@@ -21,6 +21,7 @@ struct HashLogMaintenance: ~Copyable, Sendable {
     private let lock: any DirectoryLock
     private var merge: MergeJob?
     private var pace: WritePace = WritePace()
+    private var retry: ReadRetry = ReadRetry()
     private var failure: StorageError?
 
     init(log: SharedHashLog, folder: StoreFolder, options: HashLogOptions, lock: any DirectoryLock) {
@@ -37,6 +38,7 @@ struct HashLogMaintenance: ~Copyable, Sendable {
         if needsCheckpoint {
             try checkpoint()
         } else if mayMerge {
+            if retry.waits() { return false }
             try mergeStep()
         } else {
             // This work can wait for memory or space. The next write reports any other failure of the disk.
@@ -133,7 +135,7 @@ struct HashLogMaintenance: ~Copyable, Sendable {
             }
             guard let job = merge, job.isCopied else {
                 try merge?.copyChunk(bytes: options.mergeStepBytes, in: log)
-                return
+                return retry.noteSuccess()
             }
             try checkpoint(finishing: job)
             if job.isOutputEmpty {
@@ -142,6 +144,7 @@ struct HashLogMaintenance: ~Copyable, Sendable {
             }
             merge = nil
         } catch {
+            if retry.retries(after: error) { return }
             if !error.isOnlyLackOfSpace { stop(error) }
             throw error
         }

@@ -12,7 +12,8 @@ internal import Synchronization
 /// ```
 ///
 /// A full disk fails only the current call. Applied entries stay readable in memory. Once there is space, a retry
-/// succeeds and a paused compaction resumes by itself. Any other error of a compaction or a manifest write makes the
+/// succeeds and a paused compaction resumes by itself. Maintenance that fails to read is tried again four times, in
+/// later calls. A compaction that still fails, and any other error of a compaction or a manifest write, makes the
 /// store read-only until it is reopened. So does a failed sync, even for lack of space.
 public final class LSMStore: KeyValueStore {
     // Each part has its own lock and calls only the parts below it. So locks are always taken in this order.
@@ -25,6 +26,7 @@ public final class LSMStore: KeyValueStore {
     let versions: VersionSet
     /// Takes writes, and holds the memtables and tables that readers see.
     let tree: LSMTree
+    private let flushRetry: Mutex<ReadRetry> = Mutex(ReadRetry())
 
     init(tree: LSMTree, versions: VersionSet) {
         self.tree = tree
@@ -94,14 +96,26 @@ public final class LSMStore: KeyValueStore {
         tree.reclaim()
         guard tree.throttle.isFlushDue else { return false }
         if let failure = tree.failure { throw failure }
-        if flusher.lacksSpace, try compactor.withLock({ (compactor) throws(StorageError) in try compactor.purgeStep() })
+        if flushRetry.withLock({ $0.waits() }) { return false }
+        do throws(StorageError) {
+            try flushOrPurge()
+            flushRetry.withLock { $0.noteSuccess() }
+        } catch {
+            guard flushRetry.withLock({ $0.retries(after: error) }) else { throw error }
+        }
+        return true
+    }
+
+    /// Flushes the oldest memtable, unless the disk must first be purged for it.
+    private func flushOrPurge() throws(StorageError) {
+        if flusher.lacksSpace,
+            try compactor.withLock({ (compactor) throws(StorageError) in try compactor.purgeForFlush() })
         {
-            return true
+            return
         }
         try flushing { () throws(StorageError) in try flusher.flushOldest() }
         // The flush has dropped its references to the memtable, so its memory can be freed.
         tree.reclaim()
-        return true
     }
 
     /// Runs a flush. If it finds the disk full, the running compaction is abandoned to free the space of its output.

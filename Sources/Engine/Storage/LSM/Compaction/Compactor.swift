@@ -1,6 +1,6 @@
 // Work is chosen in this order: a level that is too large, deletes that are worth a compaction, a purge if the disk is
 // tight, and an early flush of a memtable with many deletes. So a store frees space without further writes. A full disk
-// only pauses the work. Any other error makes the store read-only.
+// only pauses the work, and so do the first few failed reads. Any other error makes the store read-only.
 internal import FileIO
 
 /// Chooses compactions and runs them, one bounded step per call.
@@ -8,6 +8,7 @@ struct Compactor: ~Copyable, Sendable {
     private var job: CompactionJob?
     /// The calls that are left before compaction is tried again after the disk was full.
     private var pause: Int = 0
+    private var retry: ReadRetry = ReadRetry()
     private var pace: WritePace = WritePace()
     /// The store's sequence at the last step, which tells whether writes have arrived since.
     private var seenSequence: UInt64 = 0
@@ -52,6 +53,28 @@ struct Compactor: ~Copyable, Sendable {
 
     /// Continues the running compaction or begins the next work. Returns false if there is nothing to do.
     mutating func step(defersLevel0: Bool) throws(StorageError) -> Bool {
+        try retrying { (compactor) throws(StorageError) in try compactor.attemptStep(defersLevel0: defersLevel0) }
+    }
+
+    /// Purges for a flush that has found the disk full. Returns false if no visit of a table is due.
+    mutating func purgeForFlush() throws(StorageError) -> Bool {
+        try retrying { (compactor) throws(StorageError) in try compactor.purgeStep() }
+    }
+
+    /// Runs a step, unless a failed read has paused the work. Ends all writing once reads have failed too often.
+    private mutating func retrying(_ step: (inout Self) throws(StorageError) -> Bool) throws(StorageError) -> Bool {
+        if retry.waits() { return false }
+        do throws(StorageError) {
+            return try step(&self)
+        } catch {
+            guard error.isFailedRead, tree.failure == nil else { throw error }
+            if retry.retries(after: error) { return true }
+            versions.stop(error)
+            throw error
+        }
+    }
+
+    private mutating func attemptStep(defersLevel0: Bool) throws(StorageError) -> Bool {
         let sequence = tree.lastSequence
         let isWritten = exchange(&seenSequence, with: sequence) != sequence
         if let failure = tree.failure {
@@ -209,15 +232,17 @@ struct Compactor: ~Copyable, Sendable {
         assert(job == nil, "no running compaction reads the tables that are replaced")
         try versions.replace(inputs, with: outputs, in: level)
         compactedBytes += outputs.fileBytes
+        retry.noteSuccess()
     }
 
-    /// A full disk only pauses compaction, unless a sync reported it. Anything else ends all writing.
+    /// A full disk only pauses compaction, unless a sync reported it. A failed read ends only this attempt. Anything
+    /// else ends all writing.
     private mutating func fail(_ error: StorageError) throws(StorageError) {
         if error.isOnlyLackOfSpace {
             pause = Self.compactionPauseCalls
             return
         }
-        versions.stop(error)
+        if !error.isFailedRead { versions.stop(error) }
         throw error
     }
 
@@ -231,7 +256,7 @@ struct Compactor: ~Copyable, Sendable {
     }
 
     /// Visits one table, and purges it if that pays. Returns false if no visit is due.
-    mutating func purgeStep() throws(StorageError) -> Bool {
+    private mutating func purgeStep() throws(StorageError) -> Bool {
         try flusher.withLevel0Locked { () throws(StorageError) in try visitNextTable() }
     }
 
@@ -257,7 +282,8 @@ struct Compactor: ~Copyable, Sendable {
             }
         } catch {
             guard error.isOnlyLackOfSpace else {
-                versions.stop(error)
+                // After a failed read, the next round visits the table again.
+                if error.isFailedRead { round.postpone(until: 0) } else { versions.stop(error) }
                 throw error
             }
             round.postpone(until: scratch + scratch / 8 + 1)

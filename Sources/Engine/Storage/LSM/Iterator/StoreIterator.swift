@@ -9,7 +9,7 @@
 /// while entries.isValid { use(entries.key, entries.value); try entries.next() }
 /// ```
 public struct StoreIterator: ~Copyable {
-    /// Whether the iterator is positioned at an entry.
+    /// Whether the iterator is positioned at an entry. After a move that throws, it is not until the next seek.
     public private(set) var isValid = false
     private var merge: RunMerge
     private let sequence: UInt64
@@ -62,8 +62,7 @@ public struct StoreIterator: ~Copyable {
 
     /// Moves to the first live key that is `key` or greater, within the bounds.
     public mutating func seek(_ key: UnsafeRawBufferPointer) throws(StorageError) {
-        backward = false
-        hasLast = false
+        (isValid, backward, hasLast) = (false, false, false)
         if lower.withUnsafeBytes({ compare(key, $0) }) < 0 {
             try lower.withRawBytes { (lower) throws(StorageError) in try merge.seek(lower) }
         } else {
@@ -79,6 +78,7 @@ public struct StoreIterator: ~Copyable {
 
     /// Moves to the last live key within the bounds.
     public mutating func seekToLast() throws(StorageError) {
+        isValid = false
         if let upper {
             try upper.withRawBytes { (upper) throws(StorageError) in try merge.seekBefore(upper) }
         } else {
@@ -91,6 +91,7 @@ public struct StoreIterator: ~Copyable {
     /// Moves to the last live key that is less than `key`, within the bounds.
     public mutating func seekBefore(_ key: [UInt8]) throws(StorageError) {
         if let upper, !key.lexicographicallyPrecedes(upper) { return try seekToLast() }
+        isValid = false
         try key.withRawBytes { (key) throws(StorageError) in try merge.seekBefore(key) }
         backward = true
         try settleBackward()
@@ -99,6 +100,7 @@ public struct StoreIterator: ~Copyable {
     /// Moves to the next live key. Does nothing unless `isValid` is true.
     public mutating func next() throws(StorageError) {
         guard isValid else { return }
+        isValid = false
         if backward {
             backward = false
             try merge.seek(lastKey.bytes)
@@ -113,6 +115,7 @@ public struct StoreIterator: ~Copyable {
     /// Moves to the previous live key. Does nothing unless `isValid` is true.
     public mutating func previous() throws(StorageError) {
         guard isValid else { return }
+        isValid = false
         if !backward {
             lastKey.set(merge.key)
             try merge.seekBefore(lastKey.bytes)
@@ -123,7 +126,6 @@ public struct StoreIterator: ~Copyable {
 
     /// Advances the merge to the next visible, live version. Skips versions of `lastKey` if `hasLast` is set.
     private mutating func settle() throws(StorageError) {
-        isValid = false
         var skipped = 0
         while merge.isValid {
             let key = merge.key
@@ -157,7 +159,6 @@ public struct StoreIterator: ~Copyable {
 
     /// Backward a key's versions come oldest first: the last visible one of them decides.
     private mutating func settleBackward() throws(StorageError) {
-        isValid = false
         while merge.isValid {
             lastKey.set(merge.key)
             if lower.withUnsafeBytes({ compare(lastKey.bytes, $0) }) < 0 { return }

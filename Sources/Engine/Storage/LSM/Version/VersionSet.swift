@@ -1,5 +1,6 @@
 // Each step of a change is durable before the next: the table file, its directory entry, the manifest edit. Only then
-// do readers see the new version. A failed sync, or a manifest error other than a full disk, makes the store read-only.
+// do readers see the new version. A failed sync, or a manifest error other than a full disk or a failed read, makes the
+// store read-only.
 internal import FileIO
 internal import Synchronization
 
@@ -115,8 +116,8 @@ final class VersionSet: Sendable {
                 try durable.manifest.append(edit)
             }
         } catch {
-            if error.isOnlyLackOfSpace {
-                // No sync failed, so a new manifest can record the state once there is space again.
+            if error.isOnlyLackOfSpace || error.isFailedRead {
+                // No sync failed, so a new manifest can record the state later.
                 durable.manifest.retire()
                 durable.orphans += edit.added.map(\.number).filter { !edit.removed.contains($0) }
             } else {
