@@ -113,6 +113,12 @@ import Testing
         #expect(read > 2)
     }
 
+    @Test func damageIsStatedWithoutAdviceToRemoveTheStore() {
+        #expect(
+            "\(StorageError.corruption(path: "a/b", position: 7, detail: "why"))" == "a/b is corrupt at byte 7: why")
+        #expect("\(StorageError.missingFile(path: "a/b"))" == "a/b is missing")
+    }
+
     @Test func anIteratorThatFailsToReadNeedsASeek() throws {
         let small = try SmallStore(.lsm)
         try small.write()

@@ -53,7 +53,7 @@ extension SegmentedLog {
             // With naming by offset, every closed segment holds records, so a complete scan makes progress.
             guard scanner.position == plan.end, next > from else {
                 throw SegmentedLogError(
-                    .corruption, "a frame can't be read; the node must fetch this log from its peers again",
+                    .corruption, "a frame can't be read",
                     path: plan.path, offset: scanner.position)
             }
         }

@@ -152,9 +152,7 @@ extension SegmentedLog {
             case .bad(let reason, _):
                 distrust(plan)
                 if !batch.isEmpty { return true }
-                throw SegmentedLogError(
-                    .corruption, "\(reason); the node must fetch this log from its peers again", path: plan.path,
-                    offset: scanner.position)
+                throw SegmentedLogError(.corruption, reason, path: plan.path, offset: scanner.position)
             case .frame(let header):
                 if header.kind == .syncMarker { continue }
                 index += 1
@@ -162,9 +160,8 @@ extension SegmentedLog {
                     distrust(plan)
                     if !batch.isEmpty { return true }
                     throw SegmentedLogError(
-                        .corruption,
-                        "index \(header.index) found instead of \(index); fetch this log from the peers again",
-                        path: plan.path, offset: scanner.framePosition)
+                        .corruption, "index \(header.index) found instead of \(index)", path: plan.path,
+                        offset: scanner.framePosition)
                 }
                 switch choose(header) {
                 case .skip:

@@ -67,7 +67,7 @@ struct LogOpening {
     /// The recorded durable end, which the log must reach; nil if the log may be new.
     var floor: LogFloor?
 
-    private static let remedy = "restore the file or let this node fetch the log from its peers; nothing was changed"
+    private static let outcome: String = "nothing was changed"
 
     func run() throws(SegmentedLogError) -> RecoveredLog {
         if floor != nil, try onDisk({ () throws(FileIOError) in try !fileSystem.exists(directory) }) {
@@ -350,12 +350,12 @@ struct LogOpening {
     }
 
     private func corruption(_ what: String, _ path: String, _ offset: UInt64) -> SegmentedLogError {
-        SegmentedLogError(.corruption, "\(what); \(Self.remedy)", path: path, offset: offset)
+        SegmentedLogError(.corruption, "\(what); \(Self.outcome)", path: path, offset: offset)
     }
 
     private func incomplete(_ what: String) -> SegmentedLogError {
         SegmentedLogError(
-            .incomplete, "\(what): log files were deleted, cut or replaced; \(Self.remedy)", path: directory)
+            .incomplete, "\(what): log files were deleted, cut or replaced; \(Self.outcome)", path: directory)
     }
 
     private func unsupported(_ field: String, _ path: String, _ offset: UInt64) -> SegmentedLogError {

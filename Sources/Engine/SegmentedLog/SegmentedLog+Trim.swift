@@ -70,8 +70,7 @@ extension SegmentedLog {
             return (scanner.framePosition, end)
         }
         throw SegmentedLogError(
-            .corruption, "the frame of index \(index) can't be read; fetch this log from the peers again",
-            path: plan.path, offset: scanner.position)
+            .corruption, "the frame of index \(index) can't be read", path: plan.path, offset: scanner.position)
     }
 
     /// Removes the segments after `target`, newest first. `target` becomes the active segment.

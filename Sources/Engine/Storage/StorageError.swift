@@ -33,15 +33,12 @@ public enum StorageError: Error, Hashable, Sendable {
 }
 
 extension StorageError: CustomStringConvertible {
-    /// A message that says what happened and, where possible, how to recover.
+    /// A message that says what happened. It names no remedy for damage: only the store's owner knows of other copies.
     public var description: String {
         switch self {
         case .io(let error): error.description
-        case .corruption(let path, let position, let detail):
-            "\(path) is corrupt at byte \(position): \(detail); remove this store's folder and let the node catch up "
-                + "from its peers; replace the disk if this happens again"
-        case .missingFile(let path):
-            "\(path) is missing; put it back, or remove this store's folder and let the node catch up from its peers"
+        case .corruption(let path, let position, let detail): "\(path) is corrupt at byte \(position): \(detail)"
+        case .missingFile(let path): "\(path) is missing"
         case .unsupportedVersion(let path, let found, let supported):
             "\(path) has format version \(found), this build reads version \(supported); use the build that wrote it"
         case .keyTooLong(let bytes): "a key of \(bytes) bytes is too long; the limit is \(StorageLimits.keyBytesMax)"

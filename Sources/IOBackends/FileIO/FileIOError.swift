@@ -29,7 +29,7 @@ public struct FileIOError: Error, Sendable, Hashable, CustomStringConvertible {
         case tooManyOpenFiles
         /// The lock is already held, by another process or by this one.
         case locked
-        /// The device failed (EIO). Final for this file.
+        /// The device failed (EIO). After a write or a sync that is final for this file; a read may work again.
         case device
         /// Any other errno, or another error that the backend made itself.
         case other
@@ -63,13 +63,13 @@ public struct FileIOError: Error, Sendable, Hashable, CustomStringConvertible {
     private var remedy: String {
         switch reason {
         case .notFound: "; check the path"
-        case .alreadyExists: "; choose another name or remove the old one"
+        case .alreadyExists: "; choose another name"
         case .permissionDenied: "; run as a user who may write there, or choose another folder"
         case .noSpace: "; free some space, then restart"
         case .readOnly: "; the file system is mounted read-only"
         case .tooManyOpenFiles: "; raise the limit with ulimit -n"
         case .locked: "; another process uses this folder: stop it or choose another folder"
-        case .device: "; the device reports a failure: replace it and let the node catch up from its peers"
+        case .device: "; the device reports a failure"
         case .other: ""
         }
     }

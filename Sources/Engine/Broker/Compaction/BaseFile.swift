@@ -148,9 +148,7 @@ struct BaseFile: Hashable, Sendable {
     }
 
     static func damage(_ what: String, _ path: String, _ position: UInt64? = nil) -> SegmentedLogError {
-        SegmentedLogError(
-            .corruption, "\(what); the node must fetch this partition from its peers again", path: path,
-            offset: position)
+        SegmentedLogError(.corruption, what, path: path, offset: position)
     }
 }
 
