@@ -68,7 +68,7 @@ public final class ControllerView: Sendable {
     /// Records an entry that did not change the state.
     fileprivate func advance(to point: SnapshotPoint) { content.withLock { $0.point = point } }
 
-    func replace(by snapshot: ControllerSnapshot) {
+    package func replace(by snapshot: ControllerSnapshot) {
         content.withLock { content in
             content = snapshot
             publish(snapshot.state.access)

@@ -19,7 +19,7 @@ public final class Diagnostics: Sendable {
     public enum Kind: String, CaseIterable, Sendable {
         /// Bytes of an interrupted write were cut off the end of a log.
         case tornTail = "torn_tail"
-        /// A replica holds less than it should, or is damaged, and was refused or is rebuilt from its peers.
+        /// A replica holds less than it should, or is damaged, and waits or is rebuilt from its peers.
         case damagedReplica = "damaged_replica"
         /// A group can't be opened or applied on this node; the node serves the others.
         case groupUnavailable = "group_unavailable"
@@ -29,7 +29,7 @@ public final class Diagnostics: Sendable {
         case checkpointFailed = "checkpoint_failed"
         /// A chunk of a snapshot could not be read, written or installed.
         case snapshotFailed = "snapshot_failed"
-        /// Entries of a log could not be read back, for a follower or for the state machine.
+        /// A read of a replica's log or store has failed, and its files are checked.
         case logReadFailed = "log_read_failed"
         /// A log could not be cut at the front.
         case trimFailed = "trim_failed"
@@ -88,6 +88,7 @@ public final class Diagnostics: Sendable {
     }
     private let counters: [Counter]
     private let handler: @Sendable (Kind, () -> String) -> Void
+    private let adviceObserver: Mutex<(@Sendable (Advice) -> Void)?> = Mutex(nil)
 
     /// Creates diagnostics with all counts at zero.
     /// - Parameter handler: receives the kind and a closure that builds the message, on any thread. It must not block.
@@ -100,6 +101,14 @@ public final class Diagnostics: Sendable {
     public func report(_ kind: Kind, _ message: @autoclosure () -> String) {
         counter(of: kind).total.wrappingAdd(1, ordering: .relaxed)
         handler(kind, message)
+    }
+
+    /// Passes on the code of a message that calls the operator.
+    package func note(_ advice: Advice) { adviceObserver.withLock { $0 }?(advice) }
+
+    /// Sets the one observer of the calls for the operator. It is called on any thread, and must not block.
+    package func observeAdvice(_ observer: @escaping @Sendable (Advice) -> Void) {
+        adviceObserver.withLock { $0 = observer }
     }
 
     /// How often a kind was reported since the start.

@@ -174,7 +174,7 @@ public final class KeyValueMachine: StateMachine {
         if let stored = status.takeReceived(at: index) ?? (try? KeyspaceStatus.Stored(store)) { adopt(stored) }
     }
 
-    /// Begins again with a store that has replaced a damaged one. The machine's group must not run.
+    /// Begins again with a store that was opened anew. The machine's group must not run.
     package func restart(with snapshots: any SnapshotStore) {
         snapshotStore = snapshots
         didInstallSnapshot(through: store.applied.index)
@@ -243,7 +243,9 @@ public final class KeyValueMachine: StateMachine {
             if state != nil { writtenBytes = rows.batch.bytes.count }
             return .success(first)
         } catch {
-            throw StateMachineFailure("\(error)", scope: error.scope)
+            // Reloading undoes the entry's changes to the sessions in memory. The store has taken all of it or nothing.
+            mustReadSessions = true
+            throw StateMachineFailure(repeatable: "\(error)", scope: error.scope)
         }
     }
 

@@ -1,6 +1,6 @@
 // Opens the controller's log and its state file, which covers the compacted entries. The log must continue where the
-// state ends. A lost state is rebuilt from the log if that starts at entry 1. Otherwise both are rebuilt from the
-// peers; without peers, opening fails. Blocks.
+// state ends. A lost state is rebuilt from the log if that starts at entry 1. Otherwise the replica stays
+// closed. Blocks.
 import Broker
 import Cluster
 import FileIO
@@ -8,34 +8,39 @@ import Raft
 import SegmentedLog
 
 extension GroupOpener {
-    struct OpenedController {
-        var view: ControllerView
+    struct OpenedController: Sendable {
         var snapshots: ControllerSnapshots
         var group: OpenedGroup
     }
 
     /// - Parameters:
+    ///   - view: has the state before any command, and gets the saved one.
     ///   - initial: the members that the group began with.
-    ///   - founders: the cluster's members before any command.
-    func openController(initial: GroupMembership, founders: [Member]) throws(NodeError) -> OpenedController {
+    func openController(into view: ControllerView, initial: GroupMembership, repair: ReplicaRepair?) throws(NodeError)
+        -> OpenedController
+    {
         let files = GroupFiles(
             name: "controller", folder: "node/controller", isIndexed: true, initial: initial,
             segmentBytes: min(options.log.segmentBytes, ControllerSnapshots.segmentBytesMax))
-        try finishInstall(files) { (manifest, log, members) throws(SnapshotFailure) in
-            try ControllerSnapshots.finishInstall(manifest, log: log, membershipFile: members, fileSystem: fileSystem)
+        let (group, snapshot) = try allowingForBadSectors(in: files) { () throws(NodeError) in
+            try finishInstall(files) { (manifest, log, members) throws(SnapshotFailure) in
+                try ControllerSnapshots.finishInstall(
+                    manifest, log: log, membershipFile: members, fileSystem: fileSystem)
+            }
+            return try openWithState(files, repair: repair)
         }
-        let (group, snapshot) = try openWithState(files)
-        let view = snapshot.map { ControllerView($0) } ?? ControllerView(founders: founders)
+        if let snapshot { view.replace(by: snapshot) }
         return OpenedController(
-            view: view,
             snapshots: ControllerSnapshots(
                 view: view, log: group.log, membershipFile: membershipFile(of: files.name), fileSystem: fileSystem),
             group: group)
     }
 
     /// Opens the log and loads the saved state. With a nil state, the log is replayed from entry 1.
-    private func openWithState(_ files: GroupFiles) throws(NodeError) -> (OpenedGroup, ControllerSnapshot?) {
-        let group = try open(files)
+    private func openWithState(_ files: GroupFiles, repair: ReplicaRepair?) throws(NodeError) -> (
+        OpenedGroup, ControllerSnapshot?
+    ) {
+        let group = try open(files, repair: repair)
         let folder = directory(of: files)
         let damage: String
         var mayLackEnd = false
@@ -49,7 +54,7 @@ extension GroupOpener {
         } catch {
             switch error {
             case .unreadable(let error): throw .files(error)
-            case .newerVersion: throw refusal(files, "\(error)")
+            case .newerVersion: throw .refused(replica: files.title, why: "\(error)")
             case .damaged: break
             }
             if group.log.firstIndex == 1, Self.damage(in: group.log, after: nil) == nil {
@@ -59,15 +64,7 @@ extension GroupOpener {
             }
             damage = "\(error)"
         }
-        guard hasPeers(files) else {
-            throw refusal(
-                files,
-                "\(damage); there is no other replica to rebuild it from, so it stays closed: restore \(folder) from a "
-                    + "backup")
-        }
-        let end = try beginRebuilding(
-            files, group.hardStateFile, because: ReplicaDamage(damage, logEnd: mayLackEnd ? .unknown : .inFiles))
-        return (try openEmpty(files, group.hardStateFile, lostEnd: end), nil)
+        throw damaged(files, group.hardStateFile, damage, mayLackEnd: mayLackEnd)
     }
 
     /// Reads the entries that are to be replayed, because the controller can't be rebuilt once the node runs.

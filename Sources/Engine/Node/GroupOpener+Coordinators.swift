@@ -23,9 +23,8 @@ extension GroupOpener {
         var group: OpenedGroup
     }
 
-    /// - Parameter damage: see ``open(_:_:with:damage:)``.
     func openCoordinator(
-        _ partition: HeldPartition, _ files: GroupFiles, damage: ReplicaDamage?
+        _ partition: HeldPartition, _ files: GroupFiles, repair: ReplicaRepair?
     ) throws(NodeError) -> OpenedCoordinator {
         var stores = options.storage
         // All coordinators together must fit into the reserve of a small disk.
@@ -43,15 +42,16 @@ extension GroupOpener {
             try fileSystem.createDirectory(place.folder)
             try fileSystem.syncDirectory(options.directory)
         }
-        let opened = try open(files, openState(of: files), with: place, damage: damage)
+        let opened = try open(files, openState(of: files), with: place, repair: repair)
         do throws(StorageError) {
             let coordinator = try Coordinator(
                 number: partition.number, group: partition.group, store: opened.store, clock: clock)
             return OpenedCoordinator(coordinator: coordinator, snapshots: opened.snapshots, group: opened.group)
         } catch {
             opened.store.close()
-            guard error.isDamage, damage == nil else { throw .storage(error) }
-            return try openCoordinator(partition, files, damage: ReplicaDamage("\(error)"))
+            guard error.isAltered else { throw .storage(error) }
+            guard repair == nil else { throw damaged(files, opened.group.hardStateFile, "\(error)") }
+            return try openCoordinator(partition, files, repair: .replay(damage: "\(error)"))
         }
     }
 }

@@ -25,17 +25,17 @@ extension GroupOpener {
     /// Opens partitions in batches; each partition can fail on its own. A batch is recorded in the registry before it
     /// is passed to `done`.
     /// - Parameters:
-    ///   - damage: see ``open(_:damage:)``.
+    ///   - repair: what to do about files that are known to be damaged.
     ///   - threads: open several at once.
     func open(
-        _ partitions: [HeldPartition], damage: ReplicaDamage? = nil, on threads: any BlockingExecutor,
+        _ partitions: [HeldPartition], repair: ReplicaRepair?, on threads: any BlockingExecutor,
         done: ([OpenedPartition]) -> Void
     ) {
         for first in stride(from: 0, to: partitions.count, by: Self.partitionsPerNote) {
             let batch = Array(partitions[first..<min(first + Self.partitionsPerNote, partitions.count)])
             let results = Mutex([Result<OpenedReplica, NodeError>?](repeating: nil, count: batch.count))
             threads.forEach(batch.count) { position in
-                let result = Result { () throws(NodeError) in try open(batch[position], damage: damage) }
+                let result = Result { () throws(NodeError) in try open(batch[position], repair: repair) }
                 results.withLock { $0[position] = result }
             }
             var opened = zip(batch, results.withLock { $0 }).compactMap { held, result in
@@ -54,53 +54,61 @@ extension GroupOpener {
         }
     }
 
-    private func open(_ partition: HeldPartition, damage: ReplicaDamage?) throws(NodeError) -> OpenedReplica {
+    private func open(_ partition: HeldPartition, repair: ReplicaRepair?) throws(NodeError) -> OpenedReplica {
         guard budget.admit(partition.group) else {
             throw .refused(replica: partition.title, why: budget.refusal)
         }
+        let files = GroupFiles(
+            name: partition.stem, folder: partition.logFolder, isIndexed: partition.isCoordinator,
+            initial: partition.initial, segmentBytes: partition.settings.segmentBytes,
+            isOnlyReplica: partition.isOnlyReplica)
         do throws(NodeError) {
-            let files = GroupFiles(
-                name: partition.stem, folder: partition.logFolder,
-                isIndexed: partition.isCoordinator, initial: partition.initial,
-                segmentBytes: partition.settings.segmentBytes, isOnlyReplica: partition.isOnlyReplica,
-                peerCopy: partition.peerCopy)
-            let folder = "\(options.directory)/\(partition.title)"
-            let owner = owner(of: partition)
-            let foreign = try onDisk { () throws(FileIOError) in try owner.problem(in: folder, fileSystem) }
-                .map { ReplicaDamage($0, logEnd: .unknown) }
-            if !partition.isFounder, !registry.contains(files.name) { try beginWithoutVote(files) }
-            let replica: OpenedReplica
-            if partition.isCoordinator {
-                replica = .coordinator(try openCoordinator(partition, files, damage: damage ?? foreign))
-            } else {
-                if foreign == nil {
-                    try finishInstall(files) { (manifest, log, members) throws(SnapshotFailure) in
-                        try PartitionSnapshots.finishInstall(
-                            manifest, of: partition.group, log: log, membershipFile: members, fileSystem: fileSystem)
-                    }
-                }
-                replica = try openRecords(of: partition.group, files, damage: damage ?? foreign)
+            return try allowingForBadSectors(in: files) { () throws(NodeError) in
+                try open(partition, files, repair: repair)
             }
-            try onDisk { () throws(FileIOError) in try owner.note(in: folder, fileSystem) }
-            return replica
         } catch {
             budget.release(partition.group)
             throw error
         }
     }
 
-    private func openRecords(of id: GroupID, _ files: GroupFiles, damage: ReplicaDamage?) throws(NodeError)
+    private func open(_ partition: HeldPartition, _ files: GroupFiles, repair: ReplicaRepair?) throws(NodeError)
         -> OpenedReplica
     {
-        let group = try open(files, damage: damage)
+        let (folder, owner) = ("\(options.directory)/\(partition.title)", owner(of: partition))
+        let foreign = try onDisk { () throws(FileIOError) in try owner.problem(in: folder, fileSystem) }
+        if !partition.isFounder, !registry.contains(files.name) { try beginWithoutVote(files) }
+        if let foreign {
+            guard case .rebuild = repair else {
+                throw damaged(files, try openState(of: files), foreign, mayLackEnd: true)
+            }
+        }
+        let replica: OpenedReplica
+        if partition.isCoordinator {
+            replica = .coordinator(try openCoordinator(partition, files, repair: repair))
+        } else {
+            if foreign == nil {
+                try finishInstall(files) { (manifest, log, members) throws(SnapshotFailure) in
+                    try PartitionSnapshots.finishInstall(
+                        manifest, of: partition.group, log: log, membershipFile: members, fileSystem: fileSystem)
+                }
+            }
+            replica = try openRecords(of: partition.group, files, repair: repair)
+        }
+        try onDisk { () throws(FileIOError) in try owner.note(in: folder, fileSystem) }
+        return replica
+    }
+
+    private func openRecords(of id: GroupID, _ files: GroupFiles, repair: ReplicaRepair?) throws(NodeError)
+        -> OpenedReplica
+    {
+        let group = try open(files, repair: repair)
         do throws(SegmentedLogError) {
             let folder = BaseFolder(group.log.path, of: id, beside: membershipFile(of: files.name), on: fileSystem)
             let base = try PartitionBase(folder, before: group.log, counters: cleaning)
             return .records(group, base, trims: try RecordedTrim.all(in: group.log))
         } catch {
-            // If `damage` is set, the replica has just begun with an empty folder, so another attempt can't help.
-            guard error.isDamage, damage == nil else { throw .log(error) }
-            return try openRecords(of: id, files, damage: ReplicaDamage("\(error)"))
+            throw error.isDamage ? damaged(files, group.hardStateFile, "\(error)") : .log(error)
         }
     }
 

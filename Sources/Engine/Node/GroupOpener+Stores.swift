@@ -1,11 +1,16 @@
 // Opens a group's store and log, after completing any interrupted snapshot installation. The log must continue where
-// the store's files end. A lost store is rebuilt from the log if that starts at entry 1. Otherwise both are rebuilt
-// from the peers; without peers, opening fails. Blocks.
+// the store's files end. A lost store is rebuilt from the log if that starts at entry 1. Otherwise the replica
+// stays closed. Blocks.
 import Cluster
 import FileIO
 import ReplicatedStore
 import SegmentedLog
 import Storage
+
+extension StorageError {
+    /// Whether the store's files were read, and are not what was written.
+    var isAltered: Bool { if case .io = self { false } else { isDamage } }
+}
 
 extension GroupOpener {
     /// The location and options of a group's store.
@@ -33,48 +38,60 @@ extension GroupOpener {
     }
 
     /// Opens store and log.
-    /// - Parameter damage: found while the group ran; its files are not used again.
     func open(
-        _ files: GroupFiles, _ state: HardStateFile, with place: StorePlace, damage known: ReplicaDamage? = nil
+        _ files: GroupFiles, _ state: HardStateFile, with place: StorePlace, repair: ReplicaRepair?
     ) throws(NodeError) -> OpenedStore {
         // This also removes the checkpoints, whose links would hold the space of the old files.
         try finishInstall(files, state, place)
-        if let known, hasPeers(files) { return try rebuild(files, state, place, because: known) }
-        let (store, storeDamage) =
-            if let known { (SwitchableStore?.none, known.reason) } else { try openStoreIfWhole(place) }
-        switch try openLog(of: files, state) {
-        case .whole(let group):
-            if let store {
-                guard let gap = Self.gap(between: store, and: group.log) else {
-                    return opened(files, place, store, group)
-                }
-                let isShort = group.log.lastIndex < store.flushed.index
-                store.close()
-                return try rebuild(
-                    files, state, place, because: ReplicaDamage(gap, logEnd: isShort ? .unknown : .inFiles))
-            }
-            // Damage that was found while the group ran may be in the log, and not in the store.
-            guard group.log.firstIndex == 1,
-                known == nil || (try? group.log.hash(from: 1, through: group.log.lastIndex)) != nil
-            else { return try rebuild(files, state, place, because: known ?? ReplicaDamage(storeDamage)) }
-            diagnostics.report(
-                .damagedReplica,
-                "\(files.title): \(storeDamage); the store is made anew from the log, which is complete")
+        if case .rebuild(let damage) = repair {
+            try beginRebuilding(files, state, because: damage)
             try setAside(place.storeFolder)
+            let group = try openEmpty(files, state, lostEnd: damage.logEnd)
             return opened(files, place, try openStore(place), group)
-        case .damaged(let error):
-            store?.close()
-            return try rebuild(files, state, place, because: ReplicaDamage(opening: error))
         }
+        let group: OpenedGroup
+        switch try openLog(of: files, state) {
+        case .whole(let whole): group = whole
+        case .damaged(let error): throw damaged(files, state, by: error)
+        }
+        if case .replay(let damage) = repair, let replayed = try replay(files, place, group, because: damage) {
+            return replayed
+        }
+        let (store, damage) = try openStoreIfWhole(place)
+        guard let store else {
+            if let replayed = try replay(files, place, group, because: damage) { return replayed }
+            throw damaged(files, state, damage)
+        }
+        guard let gap = Self.gap(between: store, and: group.log) else { return opened(files, place, store, group) }
+        let isShort = group.log.lastIndex < store.flushed.index
+        store.discard()
+        throw damaged(files, state, gap, mayLackEnd: isShort)
     }
 
-    private func rebuild(
-        _ files: GroupFiles, _ state: HardStateFile, _ place: StorePlace, because damage: ReplicaDamage
-    ) throws(NodeError) -> OpenedStore {
-        let end = try beginRebuilding(files, state, because: damage)
+    /// Sets a damaged store aside and opens an empty one, if the log on the device has every entry.
+    private func replay(
+        _ files: GroupFiles, _ place: StorePlace, _ group: OpenedGroup, because damage: String
+    ) throws(NodeError) -> OpenedStore? {
+        guard try isComplete(group.log) else { return nil }
+        diagnostics.report(
+            .damagedReplica, "\(files.title): \(damage); the store is made anew from the log, which is complete")
         try setAside(place.storeFolder)
-        let group = try openEmpty(files, state, lostEnd: end)
         return opened(files, place, try openStore(place), group)
+    }
+
+    /// Whether a log begins with the first entry, and is whole on the device.
+    private func isComplete(_ log: SegmentedLog) throws(NodeError) -> Bool {
+        guard log.firstIndex == 1 else { return false }
+        do throws(SegmentedLogError) {
+            var next = log.firstIndex
+            while next <= log.lastIndex {
+                next = try log.scrub(from: next, through: log.lastIndex, bytesMax: 1 << 20).next
+            }
+            return true
+        } catch {
+            guard error.isDamage || error.cause?.reason == .device else { throw .log(error) }
+            return false
+        }
     }
 
     private func opened(
@@ -110,7 +127,7 @@ extension GroupOpener {
         }
     }
 
-    private func openStore(_ place: StorePlace) throws(NodeError) -> SwitchableStore {
+    func openStore(_ place: StorePlace) throws(NodeError) -> SwitchableStore {
         do throws(StorageError) {
             func open() throws(StorageError) -> any KeyValueStore {
                 try Storage.openStore(

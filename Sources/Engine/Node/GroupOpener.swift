@@ -1,6 +1,6 @@
 // Opens a group's log, hard state and membership, and checks them against each other. A replica with missing data
-// counts as damaged, never as new. It is rebuilt from its peers without a vote, or refused with an error that names it;
-// a term is never invented. Used at startup and when a topic appears. Blocks; never called on the host's thread.
+// counts as damaged, never as new. It stays closed until a peer grants its rebuild, or is refused with an error that
+// names it; a term is never invented. Used at startup and when a topic appears. Blocks; never called on the host's thread.
 import Base
 import Broker
 import Cluster
@@ -50,7 +50,6 @@ struct GroupOpener: Sendable {
         var segmentBytes: UInt64?
         /// The controller has placed the group on this node alone.
         var isOnlyReplica = false
-        var peerCopy = PeerCopy.proven
         /// The name used in messages.
         var title: String { isIndexed ? name : folder }
     }
@@ -79,20 +78,32 @@ struct GroupOpener: Sendable {
     }
 
     /// Opens a group that has no store.
-    /// - Parameter damage: found while the group ran; its log is not used again.
-    /// - Throws: ``NodeError/refused(replica:why:)`` when it is damaged and can't be rebuilt.
-    func open(_ files: GroupFiles, damage: ReplicaDamage? = nil) throws(NodeError) -> OpenedGroup {
+    /// - Throws: ``NodeError/damaged(_:)``, or ``NodeError/refused(replica:why:)`` if it has no peers.
+    func open(_ files: GroupFiles, repair: ReplicaRepair?) throws(NodeError) -> OpenedGroup {
         let state = try openState(of: files)
-        if let damage {
-            let end = try beginRebuilding(files, state, because: damage)
-            return try openEmpty(files, state, lostEnd: end)
+        if case .rebuild(let damage) = repair {
+            try beginRebuilding(files, state, because: damage)
+            if damage.isInLog, case .whole(let group) = try openLog(of: files, state) {
+                return try note(damage.logEnd, in: group)
+            }
+            return try openEmpty(files, state, lostEnd: damage.logEnd)
         }
         switch try openLog(of: files, state) {
-        case .whole(let group):
-            return group
-        case .damaged(let damage):
-            let end = try beginRebuilding(files, state, because: ReplicaDamage(opening: damage))
-            return try openAgain(files, state, lostEnd: end)
+        case .whole(let group): return group
+        case .damaged(let error): throw damaged(files, state, by: error)
+        }
+    }
+
+    /// Runs `open`, and reports a sector that can't be read like damage. The error may pass, so the replica is opened
+    /// again and again. If it does not, a peer's copy helps.
+    func allowingForBadSectors<Opened>(in files: GroupFiles, _ open: () throws(NodeError) -> Opened) throws(NodeError)
+        -> Opened
+    {
+        do throws(NodeError) {
+            return try open()
+        } catch {
+            guard error.isBadSector, hasPeers(files) else { throw error }
+            throw damaged(files, try openState(of: files), "\(error)")
         }
     }
 
@@ -108,22 +119,16 @@ struct GroupOpener: Sendable {
             return try HardStateFile.open(path: path, fileSystem: fileSystem)
         } catch {
             guard error.isDamage else { throw .log(error) }
-            throw refusal(
+            throw stateRefusal(
                 files,
-                "\(error.path): \(error.message); the replica may have voted, and a guessed term could let it vote "
-                    + "twice: restore the file from a backup" + stateRemedy(files))
+                "\(error.path): \(error.message); the replica may have voted, and a guessed term could let it vote twice"
+            )
         }
     }
 
-    private func stateRemedy(_ files: GroupFiles) -> String {
-        hasPeers(files)
-            ? ", or remove this member from the cluster and add it again with an empty data folder"
-            : acceptingLoss(of: files)
-    }
-
-    private func acceptingLoss(of files: GroupFiles) -> String {
-        ", or accept what is lost with: Server storage repair --accept-loss \(files.title) --data "
-            + options.directory.shellWord
+    /// Refuses a replica whose term and vote can't be trusted.
+    private func stateRefusal(_ files: GroupFiles, _ why: String) -> NodeError {
+        refusal(files, why, hasPeers(files) ? .replaceMember : .acceptLoss)
     }
 
     /// Describes the evidence that a group was on this node before; nil for a new group.
@@ -170,9 +175,7 @@ struct GroupOpener: Sendable {
             return .whole(OpenedGroup(log: log, hardStateFile: state, history: history, lostEnd: lostEnd))
         } catch {
             guard error.isDamage else { throw .log(error) }
-            if error.path == state.path {
-                throw refusal(files, "\(error); restore the file from a backup" + stateRemedy(files))
-            }
+            if error.path == state.path { throw stateRefusal(files, "\(error)") }
             return .damaged(error)
         }
     }
@@ -239,40 +242,36 @@ struct GroupOpener: Sendable {
     /// Whether the cluster has several voters and the group is not placed on this node alone.
     func hasPeers(_ files: GroupFiles) -> Bool { !files.isOnlyReplica && members.current.voters.count > 1 }
 
-    func refusal(_ files: GroupFiles, _ why: String) -> NodeError { .refused(replica: files.title, why: why) }
+    private func refusal(_ files: GroupFiles, _ why: String, _ remedy: Remedy) -> NodeError {
+        diagnostics.note(Advice(replica: files.title, remedy: remedy))
+        return .refused(replica: files.title, why: "\(why): \(remedy.words(for: files.title, in: options.directory))")
+    }
+
+    /// The error for a replica whose log did not open.
+    func damaged(_ files: GroupFiles, _ state: HardStateFile, by error: SegmentedLogError) -> NodeError {
+        damaged(files, state, "\(error)", mayLackEnd: error.code == .incomplete, isInLog: true)
+    }
+
+    /// The error for a replica whose files are damaged. It changes none of them.
+    /// - Parameter mayLackEnd: files of the log were deleted, cut or replaced, so they don't show where it ended.
+    func damaged(
+        _ files: GroupFiles, _ state: HardStateFile, _ why: String, mayLackEnd: Bool = false, isInLog: Bool = false
+    ) -> NodeError {
+        guard hasPeers(files) else {
+            return refusal(
+                files, "\(why); there is no other replica to rebuild it from, so it stays closed", .acceptLoss)
+        }
+        // A file that can't be read leaves the end unknown.
+        let end = mayLackEnd ? nil : try? lastEntry(of: files, state)
+        return .damaged(ReplicaDamage(reason: why, term: state.record.term, logEnd: end, isInLog: isInLog))
+    }
 
     /// Durably records that the replica can't vote until it has caught up. Call it before replacing the log.
-    /// - Returns: the last entry that the replica has had; nil if that is unknown.
-    /// - Throws: ``NodeError/refused(replica:why:)`` when no peer is known to have the data.
-    func beginRebuilding(_ files: GroupFiles, _ state: HardStateFile, because damage: ReplicaDamage)
-        throws(NodeError) -> LogFloor?
-    {
-        let why = damage.reason
-        guard hasPeers(files) else {
-            throw refusal(
-                files,
-                "\(why); there is no other replica to rebuild it from, so it stays closed: restore the files from "
-                    + "a backup" + acceptingLoss(of: files))
-        }
-        switch files.peerCopy {
-        case .proven: break
-        case .unconfirmed:
-            throw refusal(files, "\(why); it is rebuilt once the controller has confirmed that it has peers")
-        case .unproven:
-            throw refusal(
-                files,
-                "\(why); it may be the only replica that has all records, so it stays closed until another node leads "
-                    + "the partition; if none does, restore the files from a backup" + acceptingLoss(of: files))
-        }
-        let end: LogFloor? =
-            switch damage.logEnd {
-            case .inFiles: try lastEntry(of: files, state)
-            case .known(let end): end
-            case .unknown: nil
-            }
-        let vote = end == nil ? "has no vote" : "votes only for replicas that have all the entries it had"
+    func beginRebuilding(_ files: GroupFiles, _ state: HardStateFile, because damage: ReplicaDamage) throws(NodeError) {
+        let vote = damage.logEnd == nil ? "has no vote" : "votes only for replicas that have all the entries it had"
         diagnostics.report(
-            .damagedReplica, "\(files.title): \(why); it is rebuilt from its peers and \(vote) until it has caught up")
+            .damagedReplica,
+            "\(files.title): \(damage.reason); it is rebuilt from its peers and \(vote) until it has caught up")
         try onDisk { () throws(FileIOError) in try LostLog.store(nil, in: directory(of: files), fileSystem: fileSystem)
         }
         var record = state.record
@@ -284,7 +283,6 @@ struct GroupOpener: Sendable {
         } catch {
             throw .log(error)
         }
-        return end
     }
 
     /// The last entry that a replica has had, in its log or in one that it has lost before; nil if that is unknown.
@@ -298,14 +296,6 @@ struct GroupOpener: Sendable {
         return earlier.map { ($0.term, $0.index) > (end.term, end.index) ? $0 : end }
     }
 
-    /// Opens what is left of a damaged log, or an empty one in its place.
-    private func openAgain(_ files: GroupFiles, _ state: HardStateFile, lostEnd: LogFloor?) throws(NodeError)
-        -> OpenedGroup
-    {
-        if case .whole(let group) = try openLog(of: files, state) { return try note(lostEnd, in: group) }
-        return try openEmpty(files, state, lostEnd: lostEnd)
-    }
-
     private func note(_ lostEnd: LogFloor?, in group: OpenedGroup) throws(NodeError) -> OpenedGroup {
         try onDisk { () throws(FileIOError) in try LostLog.store(lostEnd, in: group.log.path, fileSystem: fileSystem) }
         var group = group
@@ -315,6 +305,19 @@ struct GroupOpener: Sendable {
 
     /// Sets a damaged log aside and begins with an empty one.
     func openEmpty(_ files: GroupFiles, _ state: HardStateFile, lostEnd: LogFloor?) throws(NodeError) -> OpenedGroup {
+        do throws(SegmentedLogError) {
+            // The newest entries may be durable in the journal alone, which knows the folder by its old name.
+            try journal?.release([directory(of: files)])
+        } catch {
+            throw .log(error)
+        }
+        try onDisk { () throws(FileIOError) in
+            let (list, kept) = (membershipFile(of: files.name).path, directory(of: files) + "/members")
+            guard try fileSystem.exists(list), try fileSystem.exists(directory(of: files)) else { return }
+            if try fileSystem.exists(kept) { try fileSystem.remove(kept) }
+            try fileSystem.link(list, to: kept)
+            try fileSystem.syncDirectory(directory(of: files))
+        }
         try setAside(directory(of: files))
         do throws(SegmentedLogError) {
             try membershipFile(of: files.name).store(index: 0, membership: files.initial)
@@ -327,7 +330,7 @@ struct GroupOpener: Sendable {
         }
     }
 
-    /// Keeps a damaged folder under a name that no topic can have, or removes it if the most copies exist already.
+    /// Keeps a damaged folder under a name that no topic can have.
     func setAside(_ folder: String) throws(NodeError) {
         do throws(SegmentedLogError) {
             let kept = try DamagedFolder.setAside(folder, fileSystem: fileSystem)

@@ -107,7 +107,7 @@ public final class GroupRegistry: Sendable {
             why:
                 "\(path) \(what); it lists this node's groups, and without it a group whose files are gone would be "
                 + "mistaken for a new one; restore it from a backup of this node, or, if no other file is "
-                + "missing, write it anew with: Server storage repair --registry --data \(directory.shellWord)")
+                + "missing, write it anew with: " + Remedy.rewriteRegistry.words(for: "", in: directory))
     }
 
     private static func statesNames(

@@ -4,16 +4,6 @@ import Cluster
 import FileIO
 import Raft
 
-/// Whether another node is known to have a partition's records.
-enum PeerCopy: Hashable, Sendable {
-    /// Another node has held the partition from the start and stays, or it leads the partition.
-    case proven
-    /// The other replicas, if any, came later. They may still be catching up, which the controller does not record.
-    case unproven
-    /// This node still replays the controller's log, so the peers that it knows may have dropped their replicas.
-    case unconfirmed
-}
-
 struct HeldPartition: Hashable, Sendable {
     let topic: String
     let number: UInt32
@@ -28,8 +18,10 @@ struct HeldPartition: Hashable, Sendable {
     var settings: TopicSettings
     /// The group's desired members; nil means all members of the cluster.
     var target: GroupTarget?
-    /// Whether a damaged replica could be rebuilt.
-    var peerCopy = PeerCopy.proven
+    /// The other nodes that hold a replica; nil if all members do.
+    var peers: [NodeID]?
+    /// Whether the partition is to have one replica, and no other node has held it from the start.
+    var mayBeOnlyCopy: Bool = false
 
     /// Nil if the partition is not assigned to `node`.
     init?(_ number: UInt32, of topic: TopicRecord, on node: NodeID) {
@@ -44,9 +36,8 @@ struct HeldPartition: Hashable, Sendable {
         isCoordinator = topic.isInternal
         settings = topic.settings
         target = topic.target(of: number)
-        let hasFoundingPeer = record.founders.contains { $0 != node && record.replicas.contains($0) }
-        peerCopy = topic.isEverywhere || hasFoundingPeer ? .proven : .unproven
-        assert(peerCopy != .proven || !isOnlyReplica, "the only replica is never rebuilt from a peer")
+        peers = target.map { ($0.voters + $0.learners + $0.leaving).filter { $0 != node } }
+        mayBeOnlyCopy = record.replicas.count == 1 && !record.founders.contains { $0 != node && record.isHeld(by: $0) }
     }
 
     /// Describes a partition that still has files here but is no longer assigned to this node.

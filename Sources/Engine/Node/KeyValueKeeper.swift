@@ -1,5 +1,5 @@
-// Rebuilds the replica of the keys while the node runs, as `PartitionKeeper` does for partitions. The service keeps its
-// store and its state machine, and both begin again empty. No client reads that store before it has caught up.
+// Opens the replica of the keys again while the node runs, as `PartitionKeeper` does for partitions. The service keeps
+// its store and its state machine, whose content is replaced. No client reads that store before it has caught up.
 import Cluster
 import KeyValue
 import ReplicatedStore
@@ -8,7 +8,7 @@ import Storage
 
 /// Unchecked: only the host's thread uses the machine, and only while its group does not run.
 final class KeyValueKeeper: @unchecked Sendable {
-    /// Nanoseconds between two attempts to confirm that the rebuilt store has caught up.
+    /// Nanoseconds between two attempts to confirm that the store has caught up.
     private static let confirmationInterval: UInt64 = 50_000_000
 
     private let opener: GroupOpener
@@ -20,7 +20,7 @@ final class KeyValueKeeper: @unchecked Sendable {
     private let inbox: HostInbox
     /// Where files are opened.
     private let blocking: any BlockingExecutor
-    /// Counts the rebuilds, so that the confirmation of one does not count for the next. Only the host's thread uses
+    /// Counts the openings, so that the confirmation of one does not count for the next. Only the host's thread uses
     /// it.
     private var round: Int = 0
 
@@ -34,33 +34,38 @@ final class KeyValueKeeper: @unchecked Sendable {
         (self.machine, self.watches, self.inbox, self.blocking) = (machine, watches, inbox, blocking)
     }
 
-    /// Returns what rebuilds the replica, on the host's thread and once its files are no longer in use.
-    func rebuilding(because damage: ReplicaDamage) -> @Sendable () -> Void {
-        { [self] in
-            round += 1
-            blocking.run { [self] in
-                store.discard()
-                let result = Result { () throws(NodeError) in
-                    try opener.open(files, opener.openState(of: files), with: place, damage: damage)
+    /// Opens the replica. Call it on the host's thread, once its files are no longer in use.
+    func open(repair: ReplicaRepair?) {
+        round += 1
+        blocking.run { [self] in
+            store.discard()
+            let result = Result { () throws(NodeError) in
+                try opener.allowingForBadSectors(in: files) { () throws(NodeError) in
+                    try opener.open(files, opener.openState(of: files), with: place, repair: repair)
                 }
-                inbox.post(.run { [self] in finish(result, damage: damage, on: $0) }, lane: .control)
             }
+            inbox.post(.run { [self] in finish(result, on: $0) }, lane: .control)
         }
     }
 
-    private func finish(
-        _ result: Result<GroupOpener.OpenedStore, NodeError>, damage: ReplicaDamage, on host: ClusterHost
-    ) {
+    private func finish(_ result: Result<GroupOpener.OpenedStore, NodeError>, on host: ClusterHost) {
         switch result {
         case .success(let opened):
             machine.restart(with: opened.snapshots)
             opened.group.start(.keyValue, on: host, machine: machine, durability: opener.options.durability)
-            confirm(round)
         case .failure(let error):
-            let reason = "it can't be opened: \(error)"
-            guard case .group(let passes) = error.openingScope else { return host.stop(because: "keyvalue: \(reason)") }
-            host.setUnavailable(.keyValue, because: reason, retry: passes ? rebuilding(because: damage) : nil)
+            keepClosed(after: error, on: host)
         }
+    }
+
+    func keepClosed(after error: NodeError, on host: ClusterHost) {
+        host.keepClosed(.keyValue, named: files.name, after: error) { [self] in open(repair: $0) }
+    }
+
+    /// Ends the watches when an outage begins. After it, clients are served once the store has caught up.
+    func note(isOutOfService: Bool) {
+        round += 1
+        if isOutOfService { watches.stop() } else { confirm(round) }
     }
 
     private func confirm(_ round: Int) {

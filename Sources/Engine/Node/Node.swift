@@ -122,8 +122,7 @@ public final class Node {
         ) { group, status in
             statuses.set(status, of: group)
         }
-        let registry = try GroupRegistry.open(
-            directory: options.directory, mustExist: options.expectsRegistry, fileSystem: fileSystem)
+        let registry = try Self.openRegistry(options, fileSystem, inbox.diagnostics)
         journal = try Self.openJournal(
             options, hasPeers: host.members.current.voters.count > 1, fileSystem, inbox,
             on: options.journaling ?? opening)
@@ -131,7 +130,6 @@ public final class Node {
             clusterID: cluster.id, options: options, fileSystem: fileSystem, registry: registry, members: host.members,
             diagnostics: inbox.diagnostics, budget: budget, clock: clock, journal: journal, cleaning: topics.cleaning,
             memory: inbox.memory)
-        let founding = ClusterMembership(founders: cluster.founders).initial
         try opener.finishRemovals()
         let routes = TransactionRoutes(
             directory: GroupTopics(
@@ -144,29 +142,29 @@ public final class Node {
         let keeper = PartitionKeeper(
             node: member.id, opener: opener, topics: topics, statuses: statuses, inbox: inbox, blocking: opening,
             reading: blocking, consumerGroups: consumerGroups)
-        let opened = try opener.openController(initial: founding, founders: cluster.founders)
-        let controller = Self.controller(opened, topics, options, inbox, on: host, keeper)
+        let controller = ControllerKeeper(
+            cluster: cluster, opener: opener, topics: topics, partitions: keeper, inbox: inbox, blocking: opening)
         // The key-value group is opened after the observers are in place.
         var keys: (service: ReplicatedKeyValue, keeper: KeyValueKeeper?)?
-        Self.connect(host, topics, statuses, inbox, keeper) { keys }
-        host.nameRemedies { [options] in options.words(for: $1, of: topics.name(of: $0), isKeys: $0 == .keyValue) }
+        Self.connect(host, topics, statuses, inbox, keeper) { keys?.keeper }
+        host.nameRemedies { [options] in $1.words(for: $0, in: options.directory) }
         host.mendNodeFiles(by: registry.mend)
-        opened.group.start(.controller, on: host, machine: controller, durability: options.durability)
+        try controller.start(on: host)
         let started = try opener.startKeyValue(
-            on: host, initial: founding, blocking: blocking, opening: opening, clock: clock)
+            on: host, initial: cluster.founding, blocking: blocking, opening: opening, clock: clock)
         let keyValue = started.service
         (self.keyValue, store, keys) = (keyValue, keyValue.store, started)
         keyMaintenance = keyValue.store.map { _ in
             KeyspaceKeeper(of: keyValue, statuses: statuses, history: options.history, clock: clock)
         }
         try registry.note(["controller", "keyvalue"])
-        access = ReplicatedAccess(inbox: inbox, controller: opened.view)
+        access = ReplicatedAccess(inbox: inbox, controller: controller.view)
         Self.confirm(keeper, access, through: inbox)
-        RackReport(rack: options.rack, node: member.id, controller: opened.view, inbox: inbox).check()
+        RackReport(rack: options.rack, node: member.id, controller: controller.view, inbox: inbox).check()
         (self.host, self.keeper) = (host, keeper)
-        (self.topics, self.statuses, self.controller) = (topics, statuses, opened.view)
+        (self.topics, self.statuses, self.controller) = (topics, statuses, controller.view)
         broker = ReplicatedBroker(
-            inbox: inbox, topics: topics, controller: opened.view, statuses: statuses, clusterID: cluster.id,
+            inbox: inbox, topics: topics, controller: controller.view, statuses: statuses, clusterID: cluster.id,
             members: host.members, member: member,
             disk: DiskWatermark(directory: options.directory, fileSystem: fileSystem, blocking: blocking, inbox: inbox)
             {
@@ -178,53 +176,48 @@ public final class Node {
             inbox: inbox, statuses: statuses, members: host.members, topics: topics, clusterID: cluster.id)
     }
 
-    /// Passes the host's news on to the tables and the keeper.
+    private static func openRegistry(_ options: Options, _ fileSystem: any FileSystem, _ diagnostics: Diagnostics)
+        throws(NodeError) -> GroupRegistry
+    {
+        do throws(NodeError) {
+            return try GroupRegistry.open(
+                directory: options.directory, mustExist: options.expectsRegistry, fileSystem: fileSystem)
+        } catch {
+            if case .refused(let name, _) = error { diagnostics.note(Advice(replica: name, remedy: .rewriteRegistry)) }
+            throw error
+        }
+    }
+
+    /// Passes the host's news on to the tables and the keepers.
     private static func connect(
         _ host: ClusterHost, _ topics: TopicTable, _ statuses: StatusTable, _ inbox: HostInbox,
-        _ keeper: PartitionKeeper, keys: @escaping () -> (service: ReplicatedKeyValue, keeper: KeyValueKeeper?)?
+        _ keeper: PartitionKeeper, keys: @escaping () -> KeyValueKeeper?
     ) {
+        func reopening(_ id: GroupID, _ repair: ReplicaRepair?) -> (@Sendable () -> Void)? {
+            guard id == .keyValue else { return keeper.reopening(id, repair: repair) }
+            guard let keys = keys() else { return nil }
+            return { keys.open(repair: repair) }
+        }
+        host.replayStores { reopening($0, .replay(damage: $1)) }
         host.connect { id in
             topics.name(of: id)
         } reopen: { [unowned host] id, reason in
-            let end = host.logEnd(of: id).map { ReplicaDamage.LogEnd.known(LogFloor(index: $0.index, term: $0.term)) }
-            let damage = reason.map { ReplicaDamage($0, logEnd: end ?? .unknown) }
-            return id == .keyValue
-                ? damage.flatMap { keys()?.keeper?.rebuilding(because: $0) } : keeper.reopening(id, damage: damage)
+            let end = host.logEnd(of: id).map { LogFloor(index: $0.index, term: $0.term) }
+            let term = statuses.status(of: id)?.term ?? 0
+            return reopening(id, reason.map { .rebuild(ReplicaDamage(reason: $0, term: term, logEnd: end)) })
         } outageObserver: { group, outage in
             statuses.set(outage, of: group)
             // Wake the consumers that wait on a partition that is out of service.
             if outage != nil { topics.partition(group)?.endWaiting() }
-            if outage != nil, group == .keyValue { keys()?.service.watches?.stop() }
+            if group == .keyValue { keys()?.note(isOutOfService: outage != nil) }
         } leaderObserver: { group, term, leader in
             statuses.note(leader: leader, of: group, term: term)
-            keeper.noteLeaderElsewhere(of: group)
         } targetsReached: { groups in
             let command = ControllerCommand.topics(.reached(groups))
             inbox.post(.propose(.controller, Proposal(command)))
         }
         host.observeLosses { statuses.noteLoss(of: $0) }
         host.lookUpLeaders { statuses.leader(of: $0) }
-    }
-
-    /// The controller's machine, which tells host and keeper what changes.
-    private static func controller(
-        _ opened: GroupOpener.OpenedController, _ topics: TopicTable, _ options: Options, _ inbox: HostInbox,
-        on host: ClusterHost, _ keeper: PartitionKeeper
-    ) -> ControllerMachine {
-        let machine = ControllerMachine(
-            view: opened.view, topics: topics, partitionsMax: options.partitionsMax,
-            diagnostics: inbox.diagnostics, snapshots: opened.snapshots,
-            observer: ControllerObserver(
-                declared: { [unowned host] in host.declare($0) },
-                raised: { [unowned host] in host.adoptFeatureLevel($0) },
-                replaced: { keeper.findLeftovers(beside: $0) },
-                changed: { [unowned host] in keeper.take($0, on: host) }))
-        if machine.appliedAtStart > 0 {
-            // Only the host's thread uses the machine once the host runs, and this comes before anything is applied.
-            nonisolated(unsafe) let machine = machine
-            inbox.post(.run { _ in machine.announce() }, lane: .control)
-        }
-        return machine
     }
 
     /// Nanoseconds between attempts to catch up with the controller.
@@ -253,26 +246,6 @@ extension TopicTable {
     }
 }
 
-extension Node.Options {
-    /// The advice, with its command, that lets an operator continue after a replica has lost data.
-    fileprivate func words(for remedy: Remedy, of name: String, isKeys: Bool) -> String {
-        let (repair, replica) = ("Server storage repair", "\(name) --data \(directory.shellWord)")
-        switch remedy {
-        case .acceptLoss(.state) where isKeys:
-            let store = "\(directory)/node/keyvalue/\(engine.rawValue)"
-            return "restore a backup, or stop this node and save what is readable with: \(repair) --salvage "
-                + "\(store.shellWord) --to \((store + ".salvaged").shellWord)"
-        case .acceptLoss:
-            return "stop this node, and accept the loss with: \(repair) --accept-loss \(replica)"
-        case .rebuild:
-            return "restore a backup, or stop this node and give its replica up with: \(repair) --rebuild \(replica)"
-        case .restore:
-            return "the other replicas are being rebuilt, so restore a backup, or make a new cluster from this node "
-                + "with: Server recover --data \(directory.shellWord)"
-        }
-    }
-}
-
 extension Proposal {
     /// A proposal whose result is ignored. The node proposes it again if it is lost.
     fileprivate init(_ command: ControllerCommand) {
@@ -295,6 +268,19 @@ public enum NodeError: Error, Sendable, CustomStringConvertible {
     /// A replica stays closed, usually because its files are missing, truncated or altered. `why` gives the cause and
     /// the remedy.
     case refused(replica: String, why: String)
+    /// A replica with peers stays closed until one of them has checked its own files. It is then rebuilt.
+    case damaged(ReplicaDamage)
+
+    /// Whether the device could not read a part of a file.
+    var isBadSector: Bool {
+        let cause: FileIOError? =
+            switch self {
+            case .files(let error), .storage(.io(let error)): error
+            case .log(let error): error.cause
+            default: nil
+            }
+        return cause?.operation == .read && cause?.reason == .device
+    }
 
     /// Whether this failure to open a group affects only that group or the whole node.
     var openingScope: FailureScope {
@@ -302,6 +288,7 @@ public enum NodeError: Error, Sendable, CustomStringConvertible {
         case .files(let error): FailureScope(opening: error)
         case .log(let error): FailureScope(opening: error)
         case .storage(.io(let error)): FailureScope(opening: error)
+        case .damaged: .group(passes: true)
         case .storage, .snapshot, .inconsistent, .refused: .group(passes: false)
         }
     }
@@ -315,6 +302,7 @@ public enum NodeError: Error, Sendable, CustomStringConvertible {
         case .snapshot(let failure): failure.description
         case .inconsistent(let why): why
         case .refused(let replica, let why): "\(replica) is refused: \(why)"
+        case .damaged(let damage): "\(damage.reason); its files stay until another replica has checked its own"
         }
     }
 }

@@ -25,9 +25,9 @@ final class PartitionKeeper: Sendable {
         /// The last known description, kept for deleting the files.
         var known: HeldPartition
         var phase = Phase.closed
-        /// Set while the replica is refused and no peer is known to have the records. `damage` is any damage that was
-        /// found while the replica ran. Replay may have shown an outdated assignment, or a peer may turn out to lead.
-        var refusal: (held: HeldPartition, damage: ReplicaDamage?)?
+        /// The description under which the replica stayed closed. Replay may have shown an outdated one, with other
+        /// peers or with none.
+        var refused: HeldPartition?
     }
 
     private struct State {
@@ -43,8 +43,8 @@ final class PartitionKeeper: Sendable {
         /// New replicas that wait for the end of `batch`. They stay closed, so one that is deleted meanwhile never gets
         /// files. This bounds the disk's backlog by the assigned partitions, however fast topics come and go.
         var deferred: Set<GroupID> = []
-        /// Partitions that are out of service because the ``GroupBudget`` was used up, with any known damage.
-        var overBudget: [GroupID: ReplicaDamage?] = [:]
+        /// Partitions that are out of service because the ``GroupBudget`` was used up.
+        var overBudget: Set<GroupID> = []
         /// Closed, and to be deleted together.
         var doomed: [HeldPartition] = []
         /// This node has caught up with the controller since startup; see ``confirm(on:)``.
@@ -59,13 +59,6 @@ final class PartitionKeeper: Sendable {
         mutating func leaveBatch(_ groups: [GroupID]) -> [GroupID] {
             batch.subtract(groups)
             return batch.isEmpty ? exchange(&deferred, with: []).sorted() : []
-        }
-
-        /// Withdraws the proof of a partition's peers while its assignment may be outdated.
-        func doubting(_ held: HeldPartition) -> HeldPartition {
-            var held = held
-            if !isCurrent, held.peerCopy == .proven { held.peerCopy = .unconfirmed }
-            return held
         }
     }
 
@@ -130,19 +123,6 @@ final class PartitionKeeper: Sendable {
         settle(groups, on: host)
     }
 
-    /// Rebuilds a replica that was refused for want of a peer, now that another node has announced that it leads.
-    func noteLeaderElsewhere(of group: GroupID) {
-        let next = state.withLock { state -> (held: HeldPartition, damage: ReplicaDamage?)? in
-            guard state.isCurrent, let slot = state.slots[group], slot.phase == .open, let refusal = slot.refusal,
-                var wanted = slot.wanted, !wanted.isOnlyReplica
-            else { return nil }
-            state.slots[group]?.phase = .opening
-            wanted.peerCopy = .proven
-            return (wanted, refusal.damage)
-        }
-        if let next { open([next.held], damage: next.damage) }
-    }
-
     /// Searches for files of unassigned partitions after a controller snapshot, which does not list past removals. No
     /// replica is created during the search, because a leftover folder may have the same name.
     func findLeftovers(beside controller: ControllerState) {
@@ -180,7 +160,7 @@ final class PartitionKeeper: Sendable {
     private enum Step {
         case open(HeldPartition)
         case update(HeldPartition)
-        case reopen(HeldPartition, damage: ReplicaDamage?)
+        case reopen(HeldPartition)
         case remove(HeldPartition)
     }
 
@@ -193,7 +173,7 @@ final class PartitionKeeper: Sendable {
             case .update(let partition)?:
                 host.assign(partition.target, to: group)
                 host.setDurability(partition.durability(orElse: opener.options.durability), of: group)
-            case .reopen(let partition, let damage)?: open([partition], damage: damage)
+            case .reopen(let partition)?: open([partition])
             case .remove(let partition)?: remove(partition, on: host)
             case nil: break
             }
@@ -207,11 +187,9 @@ final class PartitionKeeper: Sendable {
         switch (slot.phase, slot.wanted) {
         case (.opening, _), (.removing, _): return nil
         case (.open, let wanted?):
-            guard let refusal = slot.refusal, state.isCurrent, refusal.held != wanted else {
-                return .update(wanted)
-            }
+            guard let refused = slot.refused, state.isCurrent, refused != wanted else { return .update(wanted) }
             state.slots[group]?.phase = .opening
-            return .reopen(wanted, damage: refusal.damage)
+            return .reopen(wanted)
         case (.open, nil):
             // An entry that is not applied yet may assign the partition to this node again.
             guard state.isCurrent else { return nil }
@@ -230,7 +208,7 @@ final class PartitionKeeper: Sendable {
             }
             state.folders[wanted.title] = group
             state.slots[group]?.phase = .opening
-            return .open(state.doubting(wanted))
+            return .open(wanted)
         case (.closed, nil):
             state.deferred.remove(group)
             guard state.isCurrent else { return nil }
@@ -246,15 +224,15 @@ final class PartitionKeeper: Sendable {
 
     // MARK: opening
 
-    private func open(_ partitions: [HeldPartition], damage: ReplicaDamage? = nil) {
+    private func open(_ partitions: [HeldPartition], repair: ReplicaRepair? = nil) {
         guard !partitions.isEmpty else { return }
         blocking.run { [self] in
             // A replica that is being reopened still has its store or its base open.
             for partition in partitions { closeFiles(of: partition.group) }
-            opener.open(partitions, damage: damage, on: blocking) { opened in
+            opener.open(partitions, repair: repair, on: blocking) { opened in
                 inbox.post(
                     .run { [self] host in
-                        for item in opened { finish(item, damage: damage, on: host) }
+                        for item in opened { finish(item, on: host) }
                         let groups = opened.map(\.held.group)
                         settle(groups + state.withLock { $0.leaveBatch(groups) }, on: host)
                     }, lane: .control)
@@ -268,15 +246,19 @@ final class PartitionKeeper: Sendable {
         state.withLock { $0.bases.removeValue(forKey: group) }?.close()
     }
 
-    private func finish(_ item: GroupOpener.OpenedPartition, damage: ReplicaDamage?, on host: ClusterHost) {
+    private func finish(_ item: GroupOpener.OpenedPartition, on host: ClusterHost) {
         let held = item.held
-        let isRefusedAlone = if case .failure(.refused) = item.result { held.peerCopy != .proven } else { false }
-        let isOverBudget = if case .failure(.refused(_, opener.budget.refusal)) = item.result { true } else { false }
+        let (isRefused, isOverBudget) =
+            switch item.result {
+            case .failure(.refused(_, opener.budget.refusal)): (false, true)
+            case .failure(.refused), .failure(.damaged): (true, false)
+            default: (false, false)
+            }
         state.withLock { state in
-            state.overBudget[held.group] = isOverBudget ? .some(damage) : .none
+            if isOverBudget { state.overBudget.insert(held.group) } else { state.overBudget.remove(held.group) }
             assert(state.slots[held.group]?.phase == .opening, "only the attempt under way opens a partition")
             state.slots[held.group]?.phase = .open
-            state.slots[held.group]?.refusal = isRefusedAlone ? (held, damage) : nil
+            state.slots[held.group]?.refused = isRefused ? held : nil
         }
         switch item.result {
         case .success(let replica):
@@ -284,13 +266,10 @@ final class PartitionKeeper: Sendable {
             host.assign(held.target, to: held.group)
             host.beginElection(of: held.group)
         case .failure(let error):
-            let reason = "it can't be opened: \(error)"
-            guard case .group(let passes) = error.openingScope else {
-                return host.stop(because: "topic \(held.title): \(reason)")
-            }
-            host.setUnavailable(
-                held.group, named: held.title, because: reason,
-                retry: passes ? reopening(held.group, damage: nil) : nil)
+            host.keepClosed(
+                held.group, named: held.title, after: error, peers: held.peers,
+                lastResort: held.mayBeOnlyCopy ? .acceptLoss : .recover
+            ) { [self] in openAgain(held.group, repair: $0) }
             // The failed attempt has given its share of the budget back.
             if !isOverBudget { openOverBudget(atMost: 1) }
         }
@@ -323,25 +302,23 @@ final class PartitionKeeper: Sendable {
     }
 
     /// Returns a closure that reopens a failed partition; nil if the group is not a partition.
-    func reopening(_ group: GroupID, damage: ReplicaDamage?) -> (@Sendable () -> Void)? {
+    func reopening(_ group: GroupID, repair: ReplicaRepair?) -> (@Sendable () -> Void)? {
         guard state.withLock({ $0.slots[group] != nil }) else { return nil }
-        return { [self] in openAgain(group, damage: damage) }
+        return { [self] in openAgain(group, repair: repair) }
     }
 
-    private func openAgain(_ group: GroupID, damage: ReplicaDamage?) {
+    private func openAgain(_ group: GroupID, repair: ReplicaRepair?) {
         let wanted = state.withLock { state -> HeldPartition? in
             guard let slot = state.slots[group], slot.phase == .open else { return nil }
             state.slots[group]?.phase = .opening
-            return state.doubting(slot.wanted ?? slot.known)
+            return slot.wanted ?? slot.known
         }
-        if let wanted { open([wanted], damage: damage) }
+        if let wanted { open([wanted], repair: repair) }
     }
 
     private func openOverBudget(atMost count: Int) {
-        let refused = state.withLock { state in state.overBudget.filter { state.slots[$0.key]?.phase == .open } }
-        for (group, damage) in refused.sorted(by: { $0.key < $1.key }).prefix(count) {
-            openAgain(group, damage: damage)
-        }
+        let refused = state.withLock { state in state.overBudget.filter { state.slots[$0]?.phase == .open } }
+        for group in refused.sorted().prefix(count) { openAgain(group, repair: nil) }
     }
 
     // MARK: removal
@@ -390,7 +367,7 @@ final class PartitionKeeper: Sendable {
                     state.slots[partition.group]?.phase == .removing, "a partition is not opened while it is deleted")
                 state.slots[partition.group]?.phase = .closed
                 state.folders[partition.title] = nil
-                state.overBudget[partition.group] = nil
+                state.overBudget.remove(partition.group)
                 next.append(partition.group)
                 if let waiting = state.waiting.removeValue(forKey: partition.title) { next.append(waiting) }
             }

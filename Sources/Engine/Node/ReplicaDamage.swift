@@ -1,25 +1,21 @@
-// Why a replica is rebuilt, and where its log ended. A replica that knows this end can still vote. If the end were too
-// low, its vote could cost acknowledged entries.
+// What is wrong with a replica's files, and the two repairs that give files up.
+import Raft
 import SegmentedLog
 
-struct ReplicaDamage: Sendable {
-    enum LogEnd: Sendable {
-        /// The files show the end. That is true only right after they were opened: the newest entries of a running log
-        /// may be in the journal alone, and the durable end in its state file is seconds old.
-        case inFiles
-        /// The running replica knew the end.
-        case known(LogFloor)
-        /// Files of the log were deleted, cut or replaced.
-        case unknown
-    }
-
+/// The damage of a replica that has peers. Its files stay in place until a peer has checked its own.
+public struct ReplicaDamage: Sendable {
     let reason: String
-    let logEnd: LogEnd
+    let term: Term
+    /// The last entry that the replica has had; nil if that is unknown. A replica that knows it can still vote while it
+    /// is rebuilt. If it were too low, that vote could cost acknowledged entries.
+    let logEnd: LogFloor?
+    /// Whether opening the log has failed. What is left of it may open once the replica has no vote.
+    var isInLog: Bool = false
+}
 
-    init(_ reason: String, logEnd: LogEnd = .inFiles) { (self.reason, self.logEnd) = (reason, logEnd) }
-
-    /// Damage that kept a log from opening.
-    init(opening error: SegmentedLogError) {
-        self.init("\(error)", logEnd: error.code == .incomplete ? .unknown : .inFiles)
-    }
+enum ReplicaRepair: Sendable {
+    /// Sets the files aside and begins empty. It needs a peer's permission.
+    case rebuild(ReplicaDamage)
+    /// Sets the store aside if the log is whole from the first entry on, and otherwise opens the files as they are.
+    case replay(damage: String)
 }

@@ -55,6 +55,9 @@ public struct Configuration: Hashable, Sendable {
     /// Whether decisions need a majority of both the old and the new voters.
     public var isJoint: Bool { !outgoing.isEmpty }
 
+    /// The voters of both sides of a joint configuration. A node may be named twice.
+    package var allVoters: [NodeID] { voters + outgoing }
+
     /// Every node of the configuration, ascending.
     public var members: [NodeID] {
         var all = voters

@@ -59,16 +59,6 @@ extension RaftCore {
         return recovery.lostEnd.map { ($0.term, $0.index) > (last.term, last.index) ? $0 : last }
     }
 
-    /// Whether this member leads, and knows that each other voter lacks committed entries.
-    package var isLastWholeVoter: Bool {
-        guard role == .leader else { return false }
-        // A match of 0 says that the follower has not answered yet.
-        return !progress.indices.contains { slot in
-            progress[slot].isVoter && progress[slot].id != id && !progress[slot].isRecovering
-                && (progress[slot].match == 0 || progress[slot].match >= commitIndex)
-        }
-    }
-
     /// Whether an append shows that the current leader lacks an entry that is committed here. That takes a disk which
     /// has lost an acknowledged write unnoticed, or an operator who has accepted a loss.
     package func contradictsCommit(_ append: borrowing Message) -> Bool {
@@ -79,8 +69,8 @@ extension RaftCore {
         return own != other && own < append.term
     }
 
-    /// Whether this leader has a follower that may campaign, however old its log is.
-    package var hasOtherCandidate: Bool { progress.contains { $0.isVoter && $0.id != id && !$0.isRecovering } }
+    /// The voters that this leader is rebuilding.
+    package var recoveringVoters: [NodeID] { progress.filter { $0.isVoter && $0.isRecovering }.map(\.id) }
 
     /// Whether a candidate has every committed entry that this member may have acknowledged and lost.
     func hasAllThatWasLost(_ request: Message) -> Bool {
@@ -89,17 +79,14 @@ extension RaftCore {
     }
 
     /// Whether the other voters can commit without a follower while it is rebuilt. In a group of two, the leader is
-    /// enough.
-    package func canSpare(_ follower: NodeID) -> Bool {
-        var (voters, able) = (0, 0)
-        for slot in progress.indices where progress[slot].isVoter {
-            voters += 1
-            guard progress[slot].id != follower else { continue }
-            let follows =
-                progress[slot].recentActive && progress[slot].state == .replicate && !progress[slot].isRecovering
-            if progress[slot].id == id || follows { able += 1 }
+    /// enough. The members must not be changing, because the next configuration may need the follower.
+    /// - Parameter isFit: tells whether a node can take entries.
+    package func canSpare(_ follower: NodeID, counting isFit: (NodeID) -> Bool) -> Bool {
+        let able = progress.count { member in
+            let follows = member.recentActive && member.state == .replicate && !member.isRecovering && isFit(member.id)
+            return member.isVoter && member.id != follower && (member.id == id || follows)
         }
-        return able >= min(voters / 2 + 1, voters - 1)
+        return !configuration.isJoint && able >= min(voters.count / 2 + 1, voters.count - 1)
     }
 
     /// Starts a recovery if a heartbeat shows that this member acknowledged entries that it no longer has.

@@ -4,15 +4,15 @@ import FileIO
 public import Storage
 
 extension StorageError {
-    /// The extent of the failure: damage has the replica rebuilt, and a failed write stops the node. Anything else
-    /// stops the group.
+    /// The extent of the failure: a failed read has the replica's files checked, and a failed write stops the node.
+    /// Anything else stops the group.
     public var scope: FailureScope {
         if isDamage { return .damagedLog }
         return switch self {
         case .io(let error):
             switch error.operation {
-            case .read, .map, .size, .list, .exists: .group(passes: false)
-            case .open where error.reason == .tooManyOpenFiles || error.reason == .notFound: .group(passes: false)
+            case .read, .map, .size, .list, .exists: .group(passes: true)
+            case .open where error.reason == .tooManyOpenFiles || error.reason == .notFound: .group(passes: true)
             default: .node
             }
         case .readOnly, .outOfMemory: .node
@@ -21,16 +21,22 @@ extension StorageError {
             .group(passes: false)
         }
     }
+
+    /// Whether the store may be damaged, or the error may pass. Only a pass of the scrub can tell.
+    package var isFailedRead: Bool { scope.isFailedRead }
 }
 
 extension HostInbox {
-    /// Has a replica repaired if a read of its store has met damage. The replica goes on meanwhile.
+    /// Has a replica's files checked if a read of its store has failed. The replica goes on meanwhile.
     package func noteReadFailure(_ error: StorageError, of group: GroupID) {
-        if error.isDamage { post(.run { $0.noteDamage(of: group, in: .state, "\(error)") }, lane: .control) }
+        if error.isFailedRead { post(.run { $0.noteDamage(of: group, "\(error)") }, lane: .control) }
     }
 
-    /// Takes a replica out of service, or stops the node, because its store can't flush or compact.
+    /// Handles a store that can't flush or compact. Unless a read has failed, that stops the replica or the node.
     package func noteMaintenanceFailure(_ error: StorageError, of group: GroupID) {
-        post(.run { $0.fail(group, "the store's background work failed: \(error)", error.scope) }, lane: .control)
+        let reason = "the store's background work failed: \(error)"
+        post(
+            .run { error.isFailedRead ? $0.noteDamage(of: group, reason) : $0.fail(group, reason, error.scope) },
+            lane: .control)
     }
 }

@@ -66,6 +66,12 @@ public final class StoreSnapshots: SnapshotStore {
     }
 
     private static let checkpointPrefix = "checkpoint-"
+
+    /// A folder in `directory` that is removed whenever the replica is opened.
+    package static func scratchFolder(_ name: String, in directory: String) -> String {
+        "\(directory)/\(checkpointPrefix)\(name)"
+    }
+
     /// Holds a manifest of the most files that a snapshot can have.
     private static let markerBytesMax: Int = 64 << 20
 
@@ -107,8 +113,7 @@ public final class StoreSnapshots: SnapshotStore {
     /// Validates the received files by opening them as a store, with little memory, and reading all entries.
     /// - Complexity: O(bytes) of the received files.
     public func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
-        // After a crash, recovery removes this folder like any other checkpoint.
-        let scratch = "\(directory)/\(Self.checkpointPrefix)received"
+        let scratch = Self.scratchFolder("received", in: directory)
         do throws(StorageError) {
             try ReceivedStore.check(
                 manifest.files.map(\.name), in: incomingFolder, scratch: scratch, kind: kind, fileSystem: fileSystem,

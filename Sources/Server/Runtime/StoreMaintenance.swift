@@ -67,12 +67,12 @@ final class StoreMaintenance: Sendable {
                 watch.progress()
             } catch {
                 if !error.isOnlyLackOfSpace { inbox.noteMaintenanceFailure(error, of: .keyValue) }
-                // A damaged store may be replaced, and the next one needs these threads.
-                guard error.isOnlyLackOfSpace || error.isDamage else { return fail() }
+                // After a failed read the store may be opened again or replaced, and the next one needs these threads.
+                guard error.isOnlyLackOfSpace || error.isFailedRead else { return fail() }
                 // Entries wait in memory. The node must stay able to lead, because only deletions can help.
                 watch.progress()
                 MonotonicClock.sleep(
-                    until: MonotonicClock.now() + (error.isDamage ? Self.damageInterval : Self.fullDiskInterval))
+                    until: MonotonicClock.now() + (error.isFailedRead ? Self.damageInterval : Self.fullDiskInterval))
                 continue
             }
             let index = store.applied.index

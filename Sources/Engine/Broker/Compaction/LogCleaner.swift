@@ -226,11 +226,11 @@ package final class LogCleaner: Sendable {
         guard !isOvertaken else { return }
         topics.cleaning.countFailure()
         inbox.diagnostics.report(.cleaningFailed, "\(partition.title) can't be cleaned, and is tried again: \(error)")
-        if error.isDamage { rebuild(partition, because: "\(error)") }
+        if error.isDamage { check(partition, because: "\(error)") }
     }
 
-    private func rebuild(_ partition: Partition, because reason: String) {
-        inbox.post(.run { [group = partition.group] in $0.noteDamage(of: group, in: .state, reason) }, lane: .control)
+    private func check(_ partition: Partition, because reason: String) {
+        inbox.post(.run { [group = partition.group] in $0.noteDamage(of: group, reason) }, lane: .control)
     }
 }
 

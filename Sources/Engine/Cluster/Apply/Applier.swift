@@ -18,6 +18,8 @@ final class Applier {
     private(set) var isWorking: Bool = false
     /// Whether committed entries wait until the store has caught up with its background work. Each tick checks again.
     private(set) var waitsForStore: Bool = false
+    /// Whether nothing is applied, because the next entry has failed.
+    private(set) var isPaused: Bool = false
     private var isFetching: Bool = false
     private var waiters: ApplyWaiters = ApplyWaiters()
     /// Entries read back from disk, after a restart or on a follower that is far behind.
@@ -44,7 +46,7 @@ final class Applier {
         let target = min(committed, group.core.durableIndex)
         let before = applied
         waitsForStore = false
-        guard before < target, !isWorking, group.snapshots?.expectsInstall != true else { return false }
+        guard before < target, !isWorking, !isPaused, group.snapshots?.expectsInstall != true else { return false }
         let (isStoreBehind, kind) = (isStoreBehind(in: group), machine.frameKind)
         var bytes = 0
         var rest: CommittedEntry?
@@ -120,6 +122,20 @@ final class Applier {
         group.evict()
     }
 
+    /// Stops before an entry that has failed, and reports the entries before it.
+    /// - Parameter isStateIntact: whether the failure has left the state machine as it was.
+    func pause(in group: Group, isStateIntact: Bool) {
+        isPaused = true
+        if isStateIntact { machine.didApply(through: applied) }
+        report(to: group, writeDelay: 0)
+        group.snapshots?.resumeInstalling(in: group)
+    }
+
+    func resume(in group: Group) {
+        isPaused = false
+        context.schedule.touch(group)
+    }
+
     // MARK: applying on a worker
 
     /// Hands `first` and the following entries of the same kind to a worker.
@@ -182,7 +198,7 @@ final class Applier {
         isFetching = false
         if isVoid { return }
         if isWhole { (fetched, fetchedGrant) = (result.frames, result.fetch.grant) }
-        if let failure = result.failure { throw StateMachineFailure(failure, scope: result.scope) }
+        if let failure = result.failure { throw StateMachineFailure(repeatable: failure, scope: result.scope) }
         if !isWhole { try skip(to: result.frames, in: group) }
     }
 

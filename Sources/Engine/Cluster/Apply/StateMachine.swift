@@ -172,11 +172,19 @@ public struct StateMachineFailure: Error, Sendable, CustomStringConvertible {
     public var description: String
     /// Whether only its group goes out of service, or the node's storage failed, which ends the node.
     public var scope: FailureScope
+    /// Whether the entry has changed nothing, so that it may be applied again.
+    private(set) var isRepeatable: Bool = false
 
     /// A failure; without a scope it ends the node.
     public init(_ description: String, scope: FailureScope = .node) {
         self.description = description
         self.scope = scope
+    }
+
+    /// A failure after which the same entry may be applied again.
+    package init(repeatable description: String, scope: FailureScope) {
+        self.init(description, scope: scope)
+        isRepeatable = true
     }
 }
 

@@ -29,10 +29,11 @@ extension Group {
     ///   - isGone: tells whether a node has left the cluster.
     ///   - isAlive: tells whether a node is this one or in contact with it.
     ///   - isFit: tells whether a node can take entries now.
+    ///   - isWhole: tells whether this replica's files were checked since the move began.
     /// - Returns: true if the step adds a replica.
     func reconcile(
         orElse all: GroupTarget, mayRemove: Bool, mayAdd: Bool, isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool,
-        isFit: (NodeID) -> Bool
+        isFit: (NodeID) -> Bool, isWhole: () -> Bool
     ) -> Bool {
         guard core.role == .leader, !isTransferring else { return false }
         let target = target(orElse: all)
@@ -42,6 +43,9 @@ extension Group {
         switch step {
         case .nothing: break
         case .change(let change):
+            // A node that has left a partition deletes its files, which may be the last whole ones.
+            let dropsReplica = change.steps.contains { $0.operation == .remove && target.leaving.contains($0.node) }
+            if dropsReplica, snapshots != nil, !isWhole() { break }
             propose(change, version: target.version)
             return change.steps.contains { !core.configuration.members.contains($0.node) }
         case .stepAside:
@@ -78,14 +82,17 @@ extension Group {
     func yieldToPreferredLeader(after delay: UInt64, isAlive: (NodeID) -> Bool) -> Bool {
         guard core.role == .leader, !isTransferring, let preferred = members.assigned?.preferredLeader,
             preferred != core.id, context.now >= ledSince + delay, core.voters.contains(preferred), isAlive(preferred),
-            core.successor(where: { $0 == preferred }) != nil
+            !evidence.isTroubled(preferred, now: context.now), core.successor(where: { $0 == preferred }) != nil
         else { return false }
         return self.yield(to: preferred)
     }
 
-    /// The best successor among the voters that stay in the group.
+    /// The best successor among the voters that stay in the group, and don't wait to be rebuilt.
     func successor(for target: GroupTarget, where isWelcome: (NodeID) -> Bool = { _ in true }) -> NodeID? {
-        core.successor { (target.version == 0 || target.voters.contains($0)) && isWelcome($0) }
+        core.successor { node in
+            (target.version == 0 || target.voters.contains(node)) && !evidence.isTroubled(node, now: context.now)
+                && isWelcome(node)
+        }
     }
 
     // MARK: handing over

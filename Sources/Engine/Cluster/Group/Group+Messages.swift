@@ -9,11 +9,11 @@ extension Group {
         guard count > 0 else {
             var message = message
             // In a heartbeat, `rejectHint` carries the first offset kept, so that a full follower can free space.
-            // `logTerm` carries the commit index, so that a follower knows how far it is behind. `reject` tells it
-            // not to give up its files now, even if they are damaged.
+            // `logTerm` carries the commit index, so that a follower knows how far it is behind. Without `reject`, a
+            // follower of 0.19.0 would take the heartbeat for the permission to give up its files.
             if message.kind == .heartbeat {
                 (message.rejectHint, message.logTerm) = (machine.startOffset, applier.committed)
-                message.reject = damage != nil || ask { [to = message.to] in !$0.canSpare(to) }
+                message.reject = true
             }
             guard mustStayBehindEntries(message) else { return outbox.add(control: message, of: id) }
             return sendInOrder(message, frames: nil)

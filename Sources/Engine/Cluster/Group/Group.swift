@@ -35,9 +35,11 @@ final class Group {
     private(set) var ledSince: UInt64 = 0
     /// What is wrong with the replica's files, while it waits to be rebuilt.
     private(set) var damage: String?
-    /// When the leader last said that the other voters can commit without this replica; 0 if it has said otherwise
-    /// since.
-    private(set) var sparedAt: UInt64 = 0
+    /// Whether the replica has applied entries that its group has lost. No pass of the scrub can show that.
+    private(set) var isDivergent: Bool = false
+    /// Set while the replica can't apply entries. It still votes and stores entries, but refuses requests.
+    private(set) var halt: RequestError?
+    var evidence: ReplicaEvidence = ReplicaEvidence()
     /// Whether the log was written since the last ``sweep()``; nil if there is nothing to give back.
     private(set) var isWrittenSinceSweep: Bool?
     /// The status last sent to the host's observer.
@@ -354,8 +356,26 @@ final class Group {
     /// and serve stale reads of keys.
     var sealedCommit: LogIndex { id == .keyValue ? min(core.commitIndex, core.durableIndex) : 0 }
 
-    func noteDamage(_ reason: String) {
+    // MARK: damage
+
+    func setDamage(_ reason: String?) {
         damage = reason
+        schedule.touch(self)
+    }
+
+    func noteDivergence() { isDivergent = true }
+
+    /// Halts the replica, which the rest of the node sees as an outage. Nil ends that.
+    func setHalt(because reason: String?) {
+        guard reason != nil || halt != nil else { return }
+        let name = context.callbacks.nameOfGroup(id)
+        let outage = reason.map { GroupOutage(group: id, name: name, reason: $0, isRetried: true) }
+        if let reason, halt == nil {
+            context.diagnostics.report(.groupUnavailable, "\(name) is out of service on this node: \(reason)")
+            context.request(.mend, for: id)
+        }
+        (halt, publishedStatus) = (outage?.error, nil)
+        context.callbacks.outageObserver(id, outage)
         schedule.touch(self)
     }
 
@@ -371,11 +391,7 @@ final class Group {
     }
 
     /// Records what an append or a heartbeat of the leader says about this replica.
-    func note(fromLeader message: borrowing Message) {
-        lag.note(leaderCommit: message.leaderCommit)
-        // Up to 0.18.0 a leader sends no commit index here, and can't tell whether it can spare a follower.
-        if message.kind == .heartbeat { sparedAt = message.reject || message.logTerm == 0 ? 0 : context.now }
-    }
+    func note(fromLeader message: borrowing Message) { lag.note(leaderCommit: message.leaderCommit) }
 
     /// Whether the replica lags too far to serve.
     var isBehind: Bool { lag.nanoseconds >= ApplyLag.unfitToServe }

@@ -24,6 +24,9 @@ extension ClusterHost {
         case .snapshot(let message):
             if let group = groups[message.group] { group.snapshots?.receive(message, from: peer, in: group) }
         case .transfer(let request): leaderships.accept(request)
+        case .rebuildRequest(let request): witness.answer(request, from: peer)
+        case .rebuildAnswer(let answer):
+            if let reason = repairs.note(answer, from: peer) { reopen(answer.group, .rebuilt, because: reason) }
         case .leads(let led): for item in led { context.callbacks.leaderObserver(item.group, item.term, peer) }
         }
     }
@@ -55,7 +58,7 @@ extension ClusterHost {
     /// Whether the core may see an append.
     private func admits(_ append: Message, _ frames: FrameBatch?, in group: Group) -> Bool {
         if group.hasDiverged(from: append) {
-            repairs.noteDivergence(of: group)
+            diagnosis.noteDivergence(of: group)
             return false
         }
         if disks.lacksSpace(for: append, frames, of: group) { return false }

@@ -22,11 +22,20 @@ extension ClusterHost {
     public func setUnavailable(
         _ id: GroupID, named name: String? = nil, because reason: String, retry: (@Sendable () -> Void)? = nil
     ) {
+        setUnavailable(id, named: name, because: reason, retry: retry, closed: nil)
+    }
+
+    /// - Parameter closed: set for a replica whose files can't be opened. It asks its peers for a rebuild.
+    package func setUnavailable(
+        _ id: GroupID, named name: String?, because reason: String, retry: (@Sendable () -> Void)?,
+        closed: ClosedReplica?
+    ) {
         let outage = GroupOutage(
             group: id, name: name ?? groups.outages.outage(of: id)?.name ?? context.callbacks.nameOfGroup(id),
             reason: reason, isRetried: retry != nil)
         takeOut(id, because: reason)
-        groups.beginOutage(outage, retry: retry)
+        groups.beginOutage(outage, retry: retry, closed: closed)
+        if closed != nil { repairs.noteClosed(id) }
         router.parked.drain(of: id).fail(outage.error)
         diagnostics.report(.groupUnavailable, "\(outage.name) is out of service on this node: \(reason)")
         context.callbacks.outageObserver(id, outage)
@@ -44,41 +53,59 @@ extension ClusterHost {
             setUnavailable(id, because: reason, retry: passes ? context.callbacks.reopen(id, nil) : nil)
         case .damagedLog:
             guard let group = groups[id] else { return }
-            if group.core.voters.count > 1, group.core.isLastWholeVoter {
-                return setUnavailable(id, because: "\(reason); \(repairs.advice(forLastCopy: group))")
+            guard let rebuild = context.callbacks.reopen(id, reason) else {
+                guard id == .controller else { return setUnavailable(id, because: reason) }
+                let name = context.callbacks.nameOfGroup(id)
+                diagnostics.note(Advice(replica: name, remedy: .restart))
+                return setUnavailable(id, because: "\(reason); \(context.callbacks.remedy(name, .restart))")
             }
-            // A cluster's new voters can't rebuild a store that they have not received yet.
-            let isOnlyCopy =
-                group.machine.replay == .everyEntry && group.core.voters == [member.id]
-                && members.current.voters.count > 1
-            let retry = isOnlyCopy ? nil : context.callbacks.reopen(id, reason)
-            let remedy = id == .controller && retry == nil ? "; restart this node, which then repairs the group" : ""
-            setUnavailable(id, because: reason + remedy, retry: retry)
+            let closed = ClosedReplica(
+                term: group.core.term, logEnd: group.core.lastEverHeld, peers: group.otherVoters,
+                lastResort: group.otherVoters.isEmpty ? .acceptLoss : .recover, rebuild: rebuild)
+            setUnavailable(id, named: nil, because: reason, retry: context.callbacks.reopen(id, nil), closed: closed)
         }
     }
 
-    /// Handles damage that a reader found in the log of a group that can otherwise continue. The replica serves the
-    /// readable part until it is repaired. Call it on the host's thread.
-    public func noteDamage(of id: GroupID, _ reason: String) { noteDamage(of: id, in: .log, reason) }
-
-    package func noteDamage(of id: GroupID, in part: ReplicaPart, _ reason: String) {
-        if let group = groups[id] { repairs.noteDamage(of: group, in: part, reason) }
+    /// Handles an entry that could not be applied. After a failed read the group keeps running, as its vote and its log
+    /// may be needed, and its files are checked.
+    func fail(_ group: Group, applying failure: StateMachineFailure) {
+        guard failure.scope == .damagedLog || failure.scope.isFailedRead && failure.isRepeatable else {
+            return fail(group.id, failure.description, failure.scope)
+        }
+        diagnosis.stop(group, after: failure)
     }
 
-    /// Takes a replica out of service and has it opened empty, if its owner can do that.
-    func rebuild(_ id: GroupID, because reason: String) {
-        if let retry = context.callbacks.reopen(id, reason) { setUnavailable(id, because: reason, retry: retry) }
+    /// Handles a read of a group's files that has failed. The files are checked, and the replica serves the readable
+    /// part until it is repaired. Call it on the host's thread.
+    public func noteDamage(of id: GroupID, _ reason: String) {
+        if let group = groups[id] { diagnosis.suspect(group, because: reason) }
+    }
+
+    /// Takes a running replica out of service and has it opened again, if its owner can do that.
+    func reopen(_ id: GroupID, _ reopening: Reopening, because reason: String) {
+        let retry =
+            switch reopening {
+            case .unchanged: context.callbacks.reopen(id, nil)
+            case .replayed: context.callbacks.replay(id, reason)
+            case .rebuilt: context.callbacks.reopen(id, reason)
+            }
+        guard let retry else { return }
+        if reopening != .unchanged { diagnosis.forget(id) }
+        setUnavailable(id, because: reason, retry: retry)
     }
 
     /// Handles the outcome of a running group's background task.
     func finish(_ outcome: SnapshotOutcome, of group: Group) {
         group.snapshots?.finish(outcome, in: group)
-        if case .scrubbed(let step) = outcome.content, let (part, reason) = scrubber.finish(step, of: group) {
-            repairs.noteDamage(of: group, in: part, "the scrub has found damage: \(reason)")
+        if case .scrubbed(let step) = outcome.content {
+            if let (verdict, began) = scrubber.finish(step, of: group) {
+                diagnosis.judge(verdict, of: group, began: began)
+            }
+            if scrubber.hasChecks { scrubber.tick() }
         } else if case .discardedCopies(let result) = outcome.content,
             let reason = repairs.finishRemoval(result, of: group)
         {
-            rebuild(group.id, because: reason)
+            reopen(group.id, .rebuilt, because: reason)
         }
     }
 

@@ -77,7 +77,7 @@ extension ClusterHost {
             let hasMore = try group.applier.applyCommitted(in: group)
             if hasMore || group.proposer.hasLingered && !group.isTransferring { group.slot.noteMore() }
         } catch {
-            return fail(group.id, error.description, error.scope)
+            return fail(group, applying: error)
         }
         group.reads.serve(in: group)
     }
@@ -135,7 +135,7 @@ extension ClusterHost {
         case .fetched(let result):
             context.replayReads.noteFinished(result.fetch)
             with(result.fetch.group) { (group) throws(StateMachineFailure) in try group.fetched(result) }
-            if result.fetch.purpose == .replication, result.scope == .damagedLog, let failure = result.failure {
+            if result.fetch.purpose == .replication, result.scope.isFailedRead, let failure = result.failure {
                 noteDamage(of: result.fetch.group, failure)
                 context.request(.unreadableEntries, for: result.fetch.group)
             }
@@ -163,6 +163,7 @@ extension ClusterHost {
             return request.completion(.failure(error))
         }
         if request.mode == .local { return group.reads.serveLocally(request, in: group) }
+        if let halt = group.halt { return request.completion(.failure(halt)) }
         if case .heard(let bound) = request.mode, group.core.role != .leader {
             let contact = liveness.provenContact(with: group.core.leader)
             return group.reads.serve(request, stalenessBound: bound, nodeContact: contact, in: group)
@@ -182,7 +183,7 @@ extension ClusterHost {
         do throws(StateMachineFailure) {
             try body(group)
         } catch {
-            fail(id, error.description, error.scope)
+            fail(group, applying: error)
         }
     }
 
@@ -206,7 +207,7 @@ extension ClusterHost {
     /// Whether the node can skip ticks until its next heartbeat.
     private var needsNoTicks: Bool {
         schedule.awake.isEmpty && router.parked.isEmpty && router.forwarded.isEmpty && groups.needsNoTicks
-            && !handover.isUnderWay && !desired.isRemoved && !context.hasDelayedCalls
+            && !handover.isUnderWay && !desired.isRemoved && !context.hasDelayedCalls && !scrubber.hasChecks
     }
 
     private func tick() {
@@ -219,7 +220,9 @@ extension ClusterHost {
         schedule.dropSleeping()
         schedule.awake.visit { if !$0.slot.skipsTick() { $0.tick() } }
         groups.tickSnapshots()
-        for (id, reason) in repairs.tick() { rebuild(id, because: reason) }
+        for (id, reason) in diagnosis.tick() { reopen(id, .unchanged, because: reason) }
+        for (id, reason) in repairs.tick() { reopen(id, .replayed, because: reason) }
+        recoveries.tick()
         scrubber.tick()
         // The status of dirty groups is published at the end of the turn.
         for group in sweeper.tick() where !group.slot.isDirty { _ = group.publish(observer) }

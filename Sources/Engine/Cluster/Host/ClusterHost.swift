@@ -74,11 +74,14 @@ public final class ClusterHost: HostPart {
     let router: ProposalRouter
     let leaderships: Leaderships
     let handover: Handover
+    let scrubber: Scrubber
     let reconciler: MembershipReconciler
     let gauges: HostGauges
     let sweeper: MemorySweeper
-    let scrubber: Scrubber
+    let diagnosis: Diagnosis
+    let witness: Witness
     let repairs: Repairs
+    let recoveries: RecoveryWatch
 
     /// The snapshot counters, summed over all groups.
     public var snapshotCounters: SnapshotCounters { context.snapshotCounters }
@@ -117,13 +120,18 @@ public final class ClusterHost: HostPart {
         leaderships = Leaderships(context: context, groups: groups, liveness: liveness)
         handover = Handover(
             context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router)
+        scrubber = Scrubber(context: context, groups: groups)
         reconciler = MembershipReconciler(
-            context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router)
+            context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router,
+            scrubber: scrubber)
         gauges = HostGauges(context: context, groups: groups, liveness: liveness, router: router)
         sweeper = MemorySweeper(context: context, groups: groups)
-        scrubber = Scrubber(context: context, groups: groups)
+        diagnosis = Diagnosis(context: context, groups: groups, scrubber: scrubber)
+        witness = Witness(context: context, groups: groups, liveness: liveness, scrubber: scrubber)
         repairs = Repairs(
-            context: context, groups: groups, leaderships: leaderships, liveness: liveness, scrubber: scrubber)
+            context: context, groups: groups, leaderships: leaderships, fence: fence, scrubber: scrubber,
+            witness: witness)
+        recoveries = RecoveryWatch(context: context, groups: groups, liveness: liveness)
     }
 
     deinit {
@@ -136,7 +144,7 @@ public final class ClusterHost: HostPart {
     /// - Parameters:
     ///   - nameOfGroup: returns a group's display name.
     ///   - reopen: returns a closure that reopens a failed group, or nil to leave it out of service until a restart. If
-    ///     `damage` is set, the files have damage that opening would not detect, and the replica is rebuilt.
+    ///     `damage` is set, a peer has granted that the replica gives up its files and is rebuilt.
     ///   - outageObserver: called when a group goes out of service on this node, and with nil when it is back.
     ///   - leaderObserver: called when a peer announces that it leads a group, even one without a replica here.
     ///   - targetsReached: called with the groups led here that have reached their targets, until the targets list no
@@ -159,8 +167,13 @@ public final class ClusterHost: HostPart {
     package func observeLosses(_ observer: @escaping (NodeID) -> Void) { context.callbacks.lossObserver = observer }
 
     /// Sets the text that tells the operator how to continue without a replica's damaged files.
-    package func nameRemedies(by remedy: @escaping (GroupID, Remedy) -> String) {
+    package func nameRemedies(by remedy: @escaping (_ replica: String, Remedy) -> String) {
         context.callbacks.remedy = remedy
+    }
+
+    /// Sets the source of closures that reopen a group with an empty store, if its log is whole from the first entry on.
+    package func replayStores(by replay: @escaping (GroupID, _ damage: String) -> (@Sendable () -> Void)?) {
+        context.callbacks.replay = replay
     }
 
     /// Sets the closure that repairs the files which belong to no group. It returns the paths that it has repaired.
@@ -191,7 +204,7 @@ public final class ClusterHost: HostPart {
             hardState: hardState, history: history, machine: machine, context: context, seed: seed)
         group.setPace(liveness.roundTrips.pace)
         groups.add(group, isSealed: hardStateFile.isSettled && log.isEndMarked)
-        if group.core.isRecovering { repairs.watchRecovery(of: group) }
+        if group.core.isRecovering { recoveries.watch(group) }
     }
 
     /// Tells a replica that is rebuilt where its lost log ended, so that it can vote. Call it right after adding it.
@@ -257,7 +270,7 @@ public final class ClusterHost: HostPart {
 
     /// Sets the desired members of a local group; nil means every member of the cluster. Call it on the host's thread.
     public func assign(_ target: GroupTarget?, to id: GroupID) {
-        groups[id]?.members.assign(target)
+        groups[id]?.members.assign(target, now: now)
         reconciler.noteChange()
     }
 
@@ -336,5 +349,6 @@ final class HostCallbacks {
     fileprivate(set) var lossObserver: (NodeID) -> Void = { _ in }
     fileprivate(set) var leaderOf: (GroupID) -> NodeID? = { _ in nil }
     fileprivate(set) var mendNodeFiles: @Sendable () throws -> [String] = { [] }
-    fileprivate(set) var remedy: (GroupID, Remedy) -> String = { _, _ in "restore it from a backup" }
+    fileprivate(set) var replay: (GroupID, _ damage: String) -> (@Sendable () -> Void)? = { _, _ in nil }
+    fileprivate(set) var remedy: (_ replica: String, Remedy) -> String = { _, _ in "restore it from a backup" }
 }

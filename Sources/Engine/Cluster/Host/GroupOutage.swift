@@ -27,10 +27,13 @@ public struct GroupOutage: Hashable, Sendable {
 public enum FailureScope: Hashable, Sendable {
     /// The group goes out of service. `passes` means that the cause may be temporary (no free descriptor, a full disk).
     case group(passes: Bool)
-    /// The group's log or store is damaged and unusable. The replica is rebuilt from its peers.
+    /// The group's log or store may be damaged. Its files are checked, and it is rebuilt from its peers if they are.
     case damagedLog
     /// The disk may have lost written data, so the node must stop.
     case node
+
+    /// Whether the files may be damaged, or the error may pass.
+    package var isFailedRead: Bool { self == .damagedLog || self == .group(passes: true) }
 
     /// Classifies an error from the files of a running group.
     public init(running error: any Error) {

@@ -72,10 +72,13 @@ final class GroupTable: HostPart {
 
     // MARK: groups that don't run
 
-    func beginOutage(_ outage: GroupOutage, retry: (@Sendable () -> Void)?) {
+    func beginOutage(_ outage: GroupOutage, retry: (@Sendable () -> Void)?, closed: ClosedReplica?) {
         assert(byID[outage.group] == nil, "a group that is out of service does not run")
-        outages.add(outage, now: now, retry: retry)
+        outages.add(outage, now: now, retry: retry, closed: closed)
     }
+
+    /// See ``OutageTable/rebuildClosed(_:now:)``.
+    func rebuildClosed(_ id: GroupID) -> Bool { outages.rebuildClosed(id, now: now) }
 
     func endOutage(of id: GroupID) {
         if outages.remove(id) { context.callbacks.outageObserver(id, nil) }

@@ -7,6 +7,8 @@ struct OutageTable {
         /// The time of the next attempt on the host's clock; `.max` while one is under way, or if none will come.
         var retryAt: UInt64
         var retry: (@Sendable () -> Void)?
+        /// Set if the replica's files are damaged, until its rebuild is granted.
+        var closed: ClosedReplica?
     }
     private var entries: [GroupID: Entry] = [:]
 
@@ -16,13 +18,24 @@ struct OutageTable {
 
     func outage(of id: GroupID) -> GroupOutage? { entries[id]?.outage }
 
+    func closed(_ id: GroupID) -> ClosedReplica? { entries[id]?.closed }
+
+    /// Lets a closed replica's rebuild take the place of its next attempt. Returns false while an attempt is under way.
+    mutating func rebuildClosed(_ id: GroupID, now: UInt64) -> Bool {
+        guard var entry = entries[id], let closed = entry.closed, entry.retryAt != .max else { return false }
+        (entry.retry, entry.retryAt, entry.attempts, entry.closed) = (closed.rebuild, now, 0, nil)
+        entries[id] = entry
+        return true
+    }
+
     /// - Parameter retry: reopens the group; nil leaves it out of service until a restart.
-    mutating func add(_ outage: GroupOutage, now: UInt64, retry: (@Sendable () -> Void)?) {
+    mutating func add(_ outage: GroupOutage, now: UInt64, retry: (@Sendable () -> Void)?, closed: ClosedReplica?) {
         let before = entries[outage.group]
         let attempts = (before?.attempts ?? 0) + 1
         let delay = min(ClusterHost.reopenDelayMin << UInt64(min(attempts - 1, 16)), ClusterHost.reopenDelayMax)
         entries[outage.group] = Entry(
-            outage: outage, attempts: attempts, retryAt: retry == nil ? .max : now + delay, retry: retry)
+            outage: outage, attempts: attempts, retryAt: retry == nil ? .max : now + delay, retry: retry,
+            closed: closed)
     }
 
     /// Ends a group's outage. Returns false if it had none.

@@ -68,6 +68,10 @@ public enum FeatureLevel {
     /// until they are complete (version 4 of its state).
     package static let assignments: UInt32 = 9
 
+    /// Requests for the permission to give up a replica's files, and their answers (tags 13 and 14 of the peers'
+    /// messages).
+    static let rebuildPermissions: UInt32 = 10
+
     /// Proposals that a third node passes on to their leader (tag 12 of the peers' messages).
     static let relays: UInt32 = 8
 

@@ -19,6 +19,8 @@ final class GroupMembers {
     private(set) var history: MembershipHistory
     /// The desired members; nil means all members of the cluster.
     private(set) var assigned: GroupTarget?
+    /// When this node learned of them, on the host's clock.
+    private(set) var assignedAt: UInt64 = 0
     /// The version of the target that the group has reached; nil if it must be checked again.
     private var observedVersion: UInt64?
     /// When the group was found to have reached that version, on the host's clock.
@@ -27,7 +29,8 @@ final class GroupMembers {
     init(history: MembershipHistory) { self.history = history }
 
     /// Sets the desired members that the controller has assigned to the group.
-    func assign(_ target: GroupTarget?) {
+    func assign(_ target: GroupTarget?, now: UInt64) {
+        if target != assigned { assignedAt = now }
         assigned = target
         observedVersion = nil
     }

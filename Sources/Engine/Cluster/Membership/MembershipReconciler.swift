@@ -42,16 +42,19 @@ final class MembershipReconciler: HostPart {
     private let liveness: Liveness
     private let leaderships: Leaderships
     private let router: ProposalRouter
+    private let scrubber: Scrubber
     // The earliest times of the next check, removal from the controller group, and reports, on the host's clock.
     private var nextCheck: UInt64 = 0
     private var removalsDue: UInt64 = 0
     private var nextMove: UInt64 = 0
     private var nextReport: UInt64 = 0
 
-    init(context: HostContext, groups: GroupTable, liveness: Liveness, leaderships: Leaderships, router: ProposalRouter)
-    {
+    init(
+        context: HostContext, groups: GroupTable, liveness: Liveness, leaderships: Leaderships, router: ProposalRouter,
+        scrubber: Scrubber
+    ) {
         (self.context, self.groups, self.liveness) = (context, groups, liveness)
-        (self.leaderships, self.router) = (leaderships, router)
+        (self.leaderships, self.router, self.scrubber) = (leaderships, router, scrubber)
     }
 
     /// Adopts a desired membership. Returns true if it has just removed this node.
@@ -98,7 +101,8 @@ final class MembershipReconciler: HostPart {
             if group.members.assigned != nil || declared.version > 0 {
                 let isFilled = group.reconcile(
                     orElse: all, mayRemove: group.id != .controller || now >= removalsDue, mayAdd: mayAdd,
-                    isGone: { declared.member($0) == nil }, isAlive: liveness.isAlive, isFit: liveness.takesEntries)
+                    isGone: { declared.member($0) == nil }, isAlive: liveness.isAlive, isFit: liveness.takesEntries,
+                    isWhole: { scrubber.proves(group, since: group.members.assignedAt) })
                 if isPartition, isFilled { filling += 1 }
                 if !group.members.hasReached(group.target(orElse: all)) { areSettled = false }
             }

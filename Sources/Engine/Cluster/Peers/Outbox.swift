@@ -106,6 +106,16 @@ final class Outbox {
         PeerCodec.encode(request, into: &peers[position].control)
     }
 
+    func add(_ request: RebuildRequest, to peer: NodeID) {
+        let position = position(of: peer)
+        PeerCodec.encode(request, into: &peers[position].control)
+    }
+
+    func add(_ answer: RebuildAnswer, to peer: NodeID) {
+        let position = position(of: peer)
+        PeerCodec.encode(answer, into: &peers[position].control)
+    }
+
     func add(_ led: some Collection<LedGroup>, to peer: NodeID) {
         let position = position(of: peer)
         PeerCodec.encode(led, into: &peers[position].control)

@@ -18,6 +18,8 @@ enum PeerMessage {
     case transfer(TransferRequest)
     /// Groups that the sender leads.
     case leads([LedGroup])
+    case rebuildRequest(RebuildRequest)
+    case rebuildAnswer(RebuildAnswer)
 }
 
 /// A request or response that measures the round-trip time and reports the sender's health and its clock.
@@ -98,6 +100,7 @@ enum PeerCodec {
     private enum Tag: UInt8 {
         case raft = 1, forward = 2, forwardResult = 3, heartbeat = 4, transfer = 5, leads = 6, snapshot = 8
         case forwardForEach = 9, forwardAnswers = 10, forwardApplied = 11, relay = 12
+        case rebuildRequest = 13, rebuildAnswer = 14
     }
 
     /// The size of a node's heartbeat, and of a Raft message without frames. Both include their length.
@@ -214,6 +217,20 @@ enum PeerCodec {
         writer.fillLength(from: start)
     }
 
+    static func encode(_ request: RebuildRequest, into writer: inout ByteWriter) {
+        let start = writer.reserveLength()
+        writer.write(Tag.rebuildRequest.rawValue)
+        request.encode(into: &writer)
+        writer.fillLength(from: start)
+    }
+
+    static func encode(_ answer: RebuildAnswer, into writer: inout ByteWriter) {
+        let start = writer.reserveLength()
+        writer.write(Tag.rebuildAnswer.rawValue)
+        answer.encode(into: &writer)
+        writer.fillLength(from: start)
+    }
+
     static func isHeartbeat(_ body: ArraySlice<UInt8>) -> Bool {
         body.count == 1 && body.first == Tag.heartbeat.rawValue
     }
@@ -310,6 +327,10 @@ enum PeerCodec {
             return .transfer(TransferRequest(group: GroupID(rawValue: group), target: NodeID(target)))
         case .leads:
             return decodeLeads(&reader).map { .leads($0) }
+        case .rebuildRequest:
+            return RebuildRequest(&reader).map { .rebuildRequest($0) }
+        case .rebuildAnswer:
+            return RebuildAnswer(&reader).map { .rebuildAnswer($0) }
         case .raft, nil:
             return nil
         }

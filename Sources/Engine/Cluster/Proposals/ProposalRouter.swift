@@ -69,6 +69,7 @@ final class ProposalRouter: HostPart {
             if let outage = groups.outages.outage(of: id) { return proposal.answer(.failure(outage.error)) }
             return parked.append(proposal, for: id)
         }
+        if let halt = group.halt { return proposal.answer(.failure(halt)) }
         if fence.isFenced(proposal) {
             if fence.refuseIfUnsupported(proposal) { return }
             proposal = fence.orOlderForm(proposal)

@@ -1,30 +1,14 @@
-// Decides how a running replica is repaired, and when (Docs/Decisions/0034-a-cluster-heals-itself.md).
-//
-// - A damaged log is trimmed, if the state's files can cover its entries. That needs no peer.
-// - Any other damage has the replica rebuilt from its peers. A leader first hands over, and a follower waits until its
-//   leader can spare it. So the last leader always keeps its files, and damaged replicas take turns.
-// - A replica whose disk lacks free space for a snapshot gives up its damaged copies, and then its old state.
+// The gate of every step by which this node gives up files: the side that asks. A replica that is damaged or closed, or
+// whose disk lacks space for its rebuild, asks its peers until one grants the permission (see `Witness`). Without it the
+// files stay, and the operator is called (Docs/Decisions/0034-a-cluster-heals-itself.md).
 import FileIO
 import Raft
 import SegmentedLog
 
-/// The files of a replica that are damaged.
-package enum ReplicaPart: Sendable {
-    case log, state
-}
-
-/// The operator's options when a group can't repair itself.
-package enum Remedy: Sendable {
-    /// Continue without the data that these files have lost.
-    case acceptLoss(ReplicaPart)
-    /// Give the replica up, although the intact replicas are older.
-    case rebuild
-    /// Restore a backup, because no other replica has any data.
-    case restore
-}
-
 /// A request from a part of a group to the host's ``Repairs``.
 enum RepairRequest: Equatable {
+    /// The replica has just been marked as damaged, or has halted.
+    case mend
     /// A snapshot of this leader can't be made, or its files were refused.
     case verify
     /// This leader can't read the entries that a follower needs.
@@ -34,217 +18,213 @@ enum RepairRequest: Equatable {
     case freeSpace(bytes: UInt64?)
 }
 
-final class Repairs: HostPart {
-    /// Nanoseconds between two checks of the replicas that wait for a repair.
-    private static let interval: UInt64 = 250_000_000
-    /// A leader that can't send its files hands over again after this many nanoseconds, which double up to the maximum.
-    private static let resignPauseMin: UInt64 = 1_000_000_000
-    private static let resignPauseMax: UInt64 = 60_000_000_000
-    /// Nanoseconds for which a replica waits for a leader that can repair it before it asks for the operator. It asks
-    /// again at the same interval.
-    private static let leaderlessTime: UInt64 = 10_000_000_000
-    /// Nanoseconds after which a replica is rebuilt whose damaged log was not trimmed. A store's files cover no entry
-    /// after its last command, and a full disk may prevent their flush.
-    private static let trimTime: UInt64 = 10_000_000_000
+/// How a running replica is opened again.
+enum Reopening {
+    /// With its files.
+    case unchanged
+    /// With an empty store, if its log is whole from the first entry on.
+    case replayed
+    /// Empty, because a peer has granted the permission.
+    case rebuilt
+}
 
-    /// The state of a replica that needs a repair.
-    private struct Case {
-        weak var group: Group?
-        /// When the damage was found.
-        var damagedSince: UInt64?
-        /// The damage of a log that is being trimmed, and when that must be done.
-        var trim: (reason: String, due: UInt64)?
-        var refusedSnapshots: Int = 0
-        var resignations: Int = 0
-        var nextResignation: UInt64 = 0
-        /// While its damaged copies are removed: the bytes that its disk lacks, or 0 if that is unknown.
-        var lackingBytes: UInt64?
-        var nextRemoval: UInt64 = 0
-        var leaderlessSince: UInt64?
-        /// Since when all voters of a damaged replica have been available, so that an intact one could have taken over.
-        var attendedSince: UInt64?
-    }
+final class Repairs: HostPart {
+    /// Nanoseconds between two requests of a replica.
+    private static let interval: UInt64 = 250_000_000
+    /// Nanoseconds without a peer's help after which a store is replayed from its own log.
+    private static let replayDelay: UInt64 = 2_000_000_000
+    /// Nanoseconds before a refused snapshot starts another pass, and before a replica that had no files to delete asks
+    /// again.
+    private static let longPause: UInt64 = 60_000_000_000
 
     let context: HostContext
     private let groups: GroupTable
     private let leaderships: Leaderships
-    private let liveness: Liveness
+    private let fence: FeatureFence
     private let scrubber: Scrubber
-    private var cases: [GroupID: Case] = [:]
-    private var nextCheck: UInt64 = 0
+    private let witness: Witness
+    private var cases: [GroupID: RepairCase] = [:]
+    private var nextLook: UInt64 = 0
 
-    init(context: HostContext, groups: GroupTable, leaderships: Leaderships, liveness: Liveness, scrubber: Scrubber) {
-        self.liveness = liveness
-        (self.context, self.groups, self.leaderships, self.scrubber) = (context, groups, leaderships, scrubber)
+    init(
+        context: HostContext, groups: GroupTable, leaderships: Leaderships, fence: FeatureFence, scrubber: Scrubber,
+        witness: Witness
+    ) {
+        (self.context, self.groups, self.leaderships) = (context, groups, leaderships)
+        (self.fence, self.scrubber, self.witness) = (fence, scrubber, witness)
     }
 
-    private subscript(group: Group) -> Case {
-        get { cases[group.id].flatMap { $0.group === group ? $0 : nil } ?? Case(group: group) }
-        set { cases[group.id] = newValue }
+    private subscript(id: GroupID) -> RepairCase {
+        get { cases[id] ?? RepairCase(now: now) }
+        set { cases[id] = newValue }
     }
 
-    /// Watches a replica that has lost entries until it has them again.
-    func watchRecovery(of group: Group) { self[group].leaderlessSince = now }
+    /// Counts an attempt after which a replica stays closed. It asks only after the second, as an error may pass.
+    func noteClosed(_ id: GroupID) { self[id].noteClosed(now: now) }
 
-    func noteDamage(of group: Group, in part: ReplicaPart, _ reason: String) {
-        let name = context.callbacks.nameOfGroup(group.id)
-        // Older versions can't install the controller's snapshot.
-        let mayTrim = group.id != .controller || inbox.allows(FeatureLevel.topicPlacement)
-        if part == .log, group.machine.replay == .everyEntry, mayTrim, let snapshots = group.snapshots {
-            snapshots.discardLog(through: group.core.lastIndex)
-            if self[group].trim == nil { self[group].trim = (reason, now + Self.trimTime) }
-            return context.diagnostics.report(.damagedReplica, "\(name): \(reason); the log is trimmed past the damage")
-        }
-        let isAlone = group.core.voters == [member.id] && !canReplay(group)
-        let remedy =
-            isAlone ? "; no other replica has it: " + context.callbacks.remedy(group.id, .acceptLoss(part)) : ""
-        context.diagnostics.report(.damagedReplica, "\(name): \(reason)\(remedy)")
-        mark(group, because: reason)
-    }
-
-    /// Has a replica rebuilt that has applied entries which its group has lost. It could never follow again.
-    func noteDivergence(of group: Group) {
-        guard group.damage == nil else { return }
-        // The controller can't be rebuilt while the node runs.
-        let remedy = group.id == .controller ? ": " + context.callbacks.remedy(group.id, .rebuild) : ""
-        noteDamage(
-            of: group, in: .state,
-            "acknowledged writes are lost, as the leader lacks entries that are committed here" + remedy)
-    }
-
-    private func mark(_ group: Group, because reason: String) {
-        guard group.damage == nil else { return }
-        group.noteDamage(reason)
-        (self[group].damagedSince, nextCheck) = (now, now)
-    }
-
-    /// Whether the store of a single node can be rebuilt from its own log.
-    private func canReplay(_ group: Group) -> Bool {
-        group.machine.replay == .everyEntry && group.log.file.firstIndex == 1
-            && context.members.current.voters.count == 1
-    }
-
-    /// Takes the next steps. Returns the replicas that are to be rebuilt now, with the reasons.
+    /// Takes the next steps. Returns the stores that are to be replayed from their logs, with the reasons.
     func tick() -> [(id: GroupID, reason: String)] {
         for (id, request) in context.drainRepairRequests() {
             if let group = groups[id] { handle(request, of: group) }
         }
-        guard !cases.isEmpty, now >= nextCheck else { return [] }
-        nextCheck = now + Self.interval
-        cases = cases.filter { $0.value.group.map(groups.isRunning) == true }
+        guard !cases.isEmpty, now >= nextLook else { return [] }
+        nextLook = now + Self.interval
+        cases = cases.filter { now < $0.value.lastTrouble + Self.longPause }
         return cases.keys.sorted().compactMap { id in
-            guard let group = groups[id] else { return nil }
-            watchLeader(of: group)
-            watchTrim(of: group)
-            watchVoters(of: group)
-            return group.damage.flatMap { isTimeToRebuild(group) ? (id, $0) : nil }
+            if let group = groups[id] { return attend(to: group).map { (id, $0) } }
+            if let closed = groups.outages.closed(id) { attend(to: closed, id) }
+            return nil
         }
     }
 
-    private func isTimeToRebuild(_ group: Group) -> Bool {
-        guard group.core.role != .leader else {
-            if group.core.voters == [member.id] { return canReplay(group) }
-            resign(from: group)
-            return false
-        }
-        // The read wakes a sleeping group. The leader's statement that it can spare this replica counts only once the
-        // leader has had time to hear from the other members.
-        if group.core.isAsleep || group.sparedAt + Self.interval < now {
-            inbox.post(.read(group.id, ReadRequest(patience: Self.interval) { _ in }))
-        }
-        return group.sparedAt
-            >= max((self[group].damagedSince ?? now) + 2 * Self.interval, now - min(now, Self.interval))
+    // MARK: asking
+
+    private func attend(to closed: ClosedReplica, _ id: GroupID) {
+        guard self[id].closings > 1 else { return }
+        let request = RebuildRequest(
+            group: id, ticket: self[id].ticket(for: .closed, now: now), time: now, term: closed.term,
+            logEnd: closed.logEnd, isServing: false, isRecovering: false)
+        let peers = closed.peers ?? context.otherMembers
+        send(request, to: peers)
+        guard let remedy = self[id].dueRemedy(peers: peers, lastResort: closed.lastResort, now: now) else { return }
+        let name = groups.outages.outage(of: id)?.name ?? context.callbacks.nameOfGroup(id)
+        advise(remedy, for: name, "it stays closed")
     }
 
-    /// Hands over to each other voter in turn, because the first choice may be damaged too.
+    /// Returns a reason if the replica's store is to be replayed.
+    private func attend(to group: Group) -> String? {
+        let (id, peers) = (group.id, group.otherVoters)
+        let need: RepairCase.Need? = group.damage != nil ? .damage : self[id].lacksSpace(now: now) ? .space : nil
+        if group.damage != nil || group.halt != nil { resign(from: group) }
+        guard let need else {
+            self[id].endNeed(isTroubled: group.halt != nil, now: now)
+            if self[id].hasReplayed, scrubber.proves(group, since: 0) { self[id].endReplay() }
+            return nil
+        }
+        let request = RebuildRequest(
+            group: id, ticket: self[id].ticket(for: need, now: now), time: now, term: group.core.term,
+            logEnd: group.core.lastEverHeld, isServing: need == .damage && group.helpsToCommit,
+            isRecovering: group.core.isRecovering)
+        // The controller is rebuilt only at a start.
+        if id != .controller || need == .space { send(request, to: peers) }
+        guard let damage = group.damage else { return nil }
+        if canReplay(group), self[id].beginsReplay(after: peers.isEmpty ? 0 : Self.replayDelay, now: now) {
+            return damage
+        }
+        callOperator(for: group, peers: peers)
+        return nil
+    }
+
+    private func send(_ request: RebuildRequest, to peers: [NodeID]) {
+        for peer in peers where fence.canRead(FeatureLevel.rebuildPermissions, peer) { outbox.add(request, to: peer) }
+    }
+
+    private func canReplay(_ group: Group) -> Bool {
+        group.machine.replay == .everyEntry && group.log.file.firstIndex == 1 && group.id != .controller
+            && !group.isDivergent
+    }
+
+    /// Takes a peer's answer. Returns a reason if the running replica is to be rebuilt now.
+    func note(_ answer: RebuildAnswer, from peer: NodeID) -> String? {
+        let id = answer.group
+        guard answer.time <= now, let need = cases[id]?.note(answer, from: peer, now: now),
+            now - answer.time <= witness.permissionTime
+        else { return nil }
+        guard let group = groups[id] else {
+            if need == .closed, groups.rebuildClosed(id) { cases[id] = nil }
+            return nil
+        }
+        // Since the answer, this replica may have acknowledged entries of another leader.
+        guard need != .closed, answer.term >= group.core.term, group.core.role != .leader else { return nil }
+        // Only the reservation of the current leader keeps two serving replicas from leaving together.
+        if need == .damage, group.helpsToCommit, peer != group.core.leader { return nil }
+        if need == .space {
+            removeCopies(of: group)
+            return nil
+        }
+        cases[id] = nil
+        return group.damage
+    }
+
+    // MARK: handing over
+
+    /// Hands over to each fit voter in turn, because the first choice may be unable to lead. A halted leader also hands
+    /// over to a damaged voter, which still serves.
     private func resign(from group: Group) {
-        let (count, others) = (self[group].resignations, group.core.voters.filter { $0 != member.id })
-        guard now >= self[group].nextResignation, !group.isTransferring, !others.isEmpty else { return }
-        if count > 0, let next = group.core.successor(where: { $0 == others[count % others.count] }) {
-            group.step(.transferLeadership(to: next))
-        } else if !leaderships.resign(from: group) {
-            return
+        guard group.core.role == .leader else { return self[group.id].resetResignations() }
+        let others = group.core.voters.filter { $0 != member.id }
+        var fit = others.filter { !group.evidence.isTroubled($0, now: now) }
+        if fit.isEmpty, group.halt != nil {
+            fit = others.filter { self[group.id].verdict(of: $0, now: now) == .damaged }
         }
-        self[group].resignations += 1
-        self[group].nextResignation = now + min(Self.resignPauseMin << min(count, 16), Self.resignPauseMax)
+        handOver(group, toOneOf: fit)
     }
 
-    private func watchTrim(of group: Group) {
-        guard let (reason, due) = self[group].trim else { return }
-        guard group.snapshots?.isLogDamaged == true else { return self[group].trim = nil }
-        // The controller's state covers every entry, and it can't be rebuilt while the node runs.
-        if now >= due, group.core.voters.count > 1, group.id != .controller { mark(group, because: reason) }
+    private func handOver(_ group: Group, toOneOf fit: [NodeID]) {
+        guard !fit.isEmpty, !group.isTransferring, let count = self[group.id].dueResignation(now: now) else { return }
+        let choice = count == 0 ? leaderships.successor(of: group) : fit[count % fit.count]
+        let successor =
+            group.core.successor { $0 == choice && fit.contains($0) } ?? group.core.successor(where: fit.contains)
+        guard let successor else { return }
+        group.step(.transferLeadership(to: successor))
+        self[group.id].noteResignation(now: now)
     }
 
-    private func watchLeader(of group: Group) {
-        guard let since = self[group].leaderlessSince else { return }
-        guard group.core.isRecovering else { return self[group].leaderlessSince = nil }
-        // Before the host's first turn its time is 0.
-        guard group.core.leader == nil, since > 0 else { return self[group].leaderlessSince = now }
-        guard now >= since + Self.leaderlessTime else { return }
-        self[group].leaderlessSince = now
-        let name = context.callbacks.nameOfGroup(group.id)
-        // This replica votes for any intact replica that has its entries, so accepting a loss would change nothing.
-        let hasNothingToAccept = group.core.lastEverHeld?.index == group.core.lastIndex
-        context.diagnostics.report(
-            .damagedReplica,
-            hasNothingToAccept
-                ? "\(name) waits for an intact replica to lead it. Start all nodes with a replica, and read their "
-                    + "logs. If all of them say this, no intact replica is left: restore a backup"
-                : "\(name) has no leader, and this replica may have lost entries that the others lack. Start all nodes "
-                    + "with a replica. If it then has no leader either, those entries are gone: "
-                    + context.callbacks.remedy(group.id, .acceptLoss(.log)))
+    // MARK: the operator
+
+    private func callOperator(for group: Group, peers: [NodeID]) {
+        let remedy: Remedy? =
+            if peers.isEmpty {
+                self[group.id].dueRemedy(.acceptLoss, now: now)
+            } else if group.id == .controller {
+                self[group.id].dueRemedy(group.isDivergent ? .rebuild : .restart, now: now)
+            } else {
+                self[group.id].dueRemedy(peers: peers, lastResort: .recover, now: now)
+            }
+        guard let remedy else { return }
+        let (name, state) = (context.callbacks.nameOfGroup(group.id), "it is damaged on this node")
+        let advice = advise(remedy, for: name, peers.isEmpty ? "\(state), and no other replica has it" : state)
+        if group.halt != nil, let damage = group.damage { group.setHalt(because: "\(damage); \(advice)") }
     }
 
-    private func watchVoters(of group: Group) {
-        guard group.damage != nil else { return }
-        guard group.core.voters.allSatisfy({ liveness.isAlive($0) && !context.lowMembers.contains($0) }) else {
-            return self[group].attendedSince = nil
-        }
-        guard self[group].attendedSince == nil else { return }
-        // The voter that has come back may be the intact one.
-        (self[group].attendedSince, self[group].resignations, self[group].nextResignation) = (now, 0, now)
-    }
-
-    /// Asks for the operator if a follower still needs this leader's damaged files, after all others had time to lead.
-    private func noteUnservedFollower(of group: Group) {
-        guard group.core.role == .leader, let since = self[group].attendedSince, now >= since + Self.leaderlessTime
-        else { return }
-        self[group].attendedSince = now
-        let name = context.callbacks.nameOfGroup(group.id)
-        context.diagnostics.report(.damagedReplica, "\(name) is damaged on this node; \(advice(forLastCopy: group))")
-    }
-
-    /// The advice to the operator about a damaged leader that no follower can replace.
-    func advice(forLastCopy group: Group) -> String {
-        let hasHeir = group.core.hasOtherCandidate
-        return "no intact replica has all its entries: "
-            + context.callbacks.remedy(group.id, hasHeir ? .rebuild : .restore)
+    @discardableResult
+    private func advise(_ remedy: Remedy, for name: String, _ state: String) -> String {
+        let words = context.callbacks.remedy(name, remedy)
+        context.diagnostics.report(.damagedReplica, "\(name): \(state): \(words)")
+        context.diagnostics.note(Advice(replica: name, remedy: remedy))
+        return words
     }
 
     // MARK: snapshots
 
     private func handle(_ request: RepairRequest, of group: Group) {
         switch request {
+        case .mend:
+            self[group.id].noteTrouble(now: now)
+            nextLook = now
         case .unreadableEntries:
-            noteUnservedFollower(of: group)
+            self[group.id].noteUnservedFollower(now: now)
         case .verify:
-            noteUnservedFollower(of: group)
-            scrubber.suspect(group)
-            self[group].refusedSnapshots += 1
+            self[group.id].noteUnservedFollower(now: now)
+            let refusals = self[group.id].countRefusedSnapshot()
+            if self[group.id].beginsCheck(every: Self.longPause, now: now) { scrubber.check(group) }
             // Whatever is wrong with these files, another member has its own copy to send.
-            if self[group].refusedSnapshots.isMultiple(of: 3), group.core.role == .leader { resign(from: group) }
-        case .freeSpace(let bytes):
-            guard self[group].lackingBytes == nil, now >= self[group].nextRemoval, let snapshots = group.snapshots
-            else {
-                return
+            if refusals.isMultiple(of: 3), group.core.role == .leader {
+                handOver(
+                    group,
+                    toOneOf: group.core.voters.filter { $0 != member.id && !group.evidence.isTroubled($0, now: now) })
             }
-            (self[group].lackingBytes, self[group].nextRemoval) = (bytes ?? 0, now + Self.interval)
-            let store = snapshots.source.store
-            let folders =
-                [group.log.file.path] + [(store as? any ScrubbedSnapshotStore)?.stateFolder].compactMap(\.self)
-            snapshots.submit(SnapshotTask(group: group.id) { Self.removeCopies(of: folders, store.fileSystem) })
+        case .freeSpace(let bytes):
+            self[group.id].noteLack(of: bytes ?? 0, now: now)
         }
+    }
+
+    private func removeCopies(of group: Group) {
+        guard let snapshots = group.snapshots else { return }
+        self[group.id].pauseRemovals(until: now + Self.longPause)
+        let store = snapshots.source.store
+        let folders = [group.log.file.path] + [(store as? any ScrubbedSnapshotStore)?.stateFolder].compactMap(\.self)
+        snapshots.submit(SnapshotTask(group: group.id) { Self.removeCopies(of: folders, store.fileSystem) })
     }
 
     private static func removeCopies(of folders: [String], _ fileSystem: any FileSystem) -> SnapshotOutcome {
@@ -259,13 +239,15 @@ final class Repairs: HostPart {
         }
     }
 
-    /// Takes the outcome of a removal of copies. Returns a reason if the replica must now give up its own files.
+    /// Takes the outcome of a removal of copies. Returns a reason if the replica must now give up its own files, which
+    /// the same permission covers.
     func finishRemoval(_ result: Result<Bool, SnapshotFailure>, of group: Group) -> String? {
-        let (lacking, name) = (self[group].lackingBytes.take() ?? 0, context.callbacks.nameOfGroup(group.id))
+        let (lacking, name) = (self[group.id].lackingBytes, context.callbacks.nameOfGroup(group.id))
         switch result {
         case .failure(let failure):
             context.diagnostics.report(.removalFailed, "\(name): its old, damaged copies can't be deleted: \(failure)")
         case .success(true):
+            self[group.id].pauseRemovals(until: now)
             context.diagnostics.report(
                 .damagedReplica, "\(name): its old, damaged copies are deleted to free disk space for the rebuild")
         case .success(false):
@@ -273,8 +255,21 @@ final class Repairs: HostPart {
             let own = group.log.file.extents.reduce(state) { $0 + $1.byteCount }
             // A leader is sending a newer state, so nothing in these files is needed.
             guard lacking > 0, lacking <= own, group.core.lastIndex > 0, group.core.role != .leader else { return nil }
+            cases[group.id] = nil
             return "it needs a snapshot, and its disk lacks free space for the snapshot beside the old state"
         }
         return nil
+    }
+}
+
+extension Group {
+    /// The other members that may have all entries. A replica that is rebuilt may not know that its leader is a voter.
+    var otherVoters: [NodeID] {
+        Set(core.configuration.allVoters + [core.leader].compactMap(\.self)).subtracting([core.id]).sorted()
+    }
+
+    /// Whether commits may need this replica. One that has halted still stores and acknowledges entries.
+    fileprivate var helpsToCommit: Bool {
+        !core.isRecovering && !isDivergent && core.configuration.allVoters.contains(core.id)
     }
 }

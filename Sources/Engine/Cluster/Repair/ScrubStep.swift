@@ -1,8 +1,19 @@
-// One step of the scrub of a replica: its state's files, then the committed entries of its log, and last its metadata.
+// One step of the scrub of a replica: its state's files, then the durable entries of its log, and last its metadata.
+// A pass that could not read a file must never call the replica whole.
 import Base
 import FileIO
 import Raft
 import SegmentedLog
+
+/// The result of a pass over a replica's files.
+enum ScrubVerdict: Equatable, Sendable {
+    case whole
+    case damagedState(String)
+    /// The state's files are whole.
+    case damagedLog(String)
+    /// The pass has failed for a reason that says nothing about the files, such as a lack of descriptors.
+    case unknown(String)
+}
 
 struct ScrubStep: Sendable {
     /// The most bytes of one step. A snapshot's chunks may wait behind it.
@@ -14,46 +25,43 @@ struct ScrubStep: Sendable {
     private let lastIndex: LogIndex
     /// The bytes that the last step has read.
     private(set) var byteCount: Int = 0
-    private(set) var finding: (part: ReplicaPart, reason: String)?
+    /// Nil while the pass goes on.
+    private(set) var verdict: ScrubVerdict?
     /// The files of metadata that the last step has repaired.
     private(set) var mended: Result<[String], any Error> = .success([])
 
-    /// - Parameter lastIndex: an entry that is committed and written, so that it can't be replaced.
+    /// - Parameter lastIndex: the last entry that is written.
     init(through lastIndex: LogIndex) { self.lastIndex = lastIndex }
-
-    var isLast: Bool { finding != nil || state == nil && nextIndex > lastIndex }
 
     /// Performs the next step of the scrub. Blocks.
     func next(_ log: SegmentedLog, _ store: any SnapshotStore, _ metadata: ReplicaMetadata?) -> ScrubStep {
-        // A trim or a snapshot may replace a file in the middle of a read. Damage is still there the second time.
-        var step = attempt(log, store)
-        if step.finding != nil { step = attempt(log, store) }
-        if step.isLast, let metadata { step.mended = Result(catching: metadata.mend) }
+        var step = self
+        step.byteCount = 0
+        step.readState(store)
+        if step.state == nil { step.readLog(log) }
+        if step.verdict != nil, let metadata { step.mended = Result(catching: metadata.mend) }
         return step
     }
 
-    private func attempt(_ log: SegmentedLog, _ store: any SnapshotStore) -> ScrubStep {
-        var step = self
-        step.byteCount = 0
-        if var position = state {
-            do throws(SnapshotFailure) {
-                let count = try (store as? any ScrubbedSnapshotStore)?.scrub(&position, bytesMax: Self.bytesMax)
-                (step.state, step.byteCount) = (count == nil ? nil : position, count ?? 0)
-            } catch {
-                step.finding = (.state, error.description)
-            }
-            if step.state != nil { return step }
-        }
-        step.nextIndex = max(nextIndex, log.firstIndex)
-        do throws(SegmentedLogError) {
-            (step.nextIndex, step.byteCount) = try log.scrub(
-                from: step.nextIndex, through: lastIndex, bytesMax: Self.bytesMax)
+    private mutating func readState(_ store: any SnapshotStore) {
+        guard var position = state else { return }
+        do throws(SnapshotFailure) {
+            let count = try (store as? any ScrubbedSnapshotStore)?.scrub(&position, bytesMax: Self.bytesMax)
+            (state, byteCount) = (count == nil ? nil : position, count ?? 0)
         } catch {
-            guard step.nextIndex >= log.firstIndex else { return step }
-            // Any other failure, such as a lack of descriptors, leaves the rest to the next pass.
-            if error.isDamage || error.cause?.reason == .device { step.finding = (.log, "\(error)") }
-            step.nextIndex = lastIndex + 1
+            verdict = error.isDamage ? .damagedState(error.description) : .unknown(error.description)
         }
-        return step
+    }
+
+    private mutating func readLog(_ log: SegmentedLog) {
+        nextIndex = max(nextIndex, log.firstIndex)
+        do throws(SegmentedLogError) {
+            (nextIndex, byteCount) = try log.scrub(from: nextIndex, through: lastIndex, bytesMax: Self.bytesMax)
+            if nextIndex > lastIndex { verdict = .whole }
+        } catch {
+            // A trim has removed these entries, and the next step goes on behind them.
+            guard nextIndex >= log.firstIndex else { return }
+            verdict = error.isDamage || error.cause?.reason == .device ? .damagedLog("\(error)") : .unknown("\(error)")
+        }
     }
 }

@@ -1,105 +1,146 @@
-// Reads the node's replicas one after another, slowly and without end. Without it, damage to old data would be found
-// only when it is needed, and by then the other copies may be damaged too. One step runs at a time, as a snapshot task.
+// Reads the node's replicas from the device, one after another, slowly and without end. Without it, damage to old data
+// would be found only when it is needed, and by then the other copies may be damaged too. A replica is also checked on
+// request, at the rate of snapshots. One step runs at a time, as a snapshot task.
 import Raft
 import SegmentedLog
 
 final class Scrubber: HostPart {
     /// The pause after a pass is this many times as long as the pass.
-    private static let restFactor: UInt64 = 10
+    static let restFactor: UInt64 = 10
     /// The least bytes that a step counts as, for its seek.
     private static let stepBytesMin: Int = 64 << 10
-    /// Nanoseconds before a replica that was suspected may again be read ahead of the regular pass.
-    private static let suspicionInterval: UInt64 = 60_000_000_000
+    /// Nanoseconds before a step that has failed is repeated. An error may pass, and a trim or a compaction may replace
+    /// a file in the middle of a read. Damage is still there the second time.
+    private static let repeatDelay: UInt64 = 1_000_000_000
+    /// The checks that take turns. A large replica then delays no small one, and many checks don't all end last.
+    private static let concurrentChecks: Int = 4
 
-    /// The scrub of one replica.
+    /// One pass over one replica.
     private struct Job {
-        let id: GroupID
         weak var group: Group?
-        var step: ScrubStep
-        let isUrgent: Bool
-        let installCount: Int?
+        /// Whether the pass was requested, and is no part of the regular round.
+        let isCheck: Bool
+        /// The next step, and when the first one began.
+        var progress: (step: ScrubStep, began: UInt64, installCount: Int)?
+        /// When a step that has failed is repeated.
+        var repeatAt: UInt64?
 
-        /// Whether a snapshot has replaced the files, so that the step's position is invalid. The snapshot's files were
-        /// checked on arrival.
-        var isOutdated: Bool { group?.snapshots.map { $0.isInstalling || $0.installCount != installCount } ?? true }
+        /// Whether a snapshot has replaced the files, so that the step's position is invalid.
+        var isOutdated: Bool {
+            group?.snapshots.map { $0.isInstalling || $0.installCount != progress?.installCount ?? $0.installCount }
+                ?? true
+        }
     }
 
     let context: HostContext
     private let groups: GroupTable
-    /// The queued scrubs. The first one runs next. Only the last one may belong to the regular pass.
-    private var jobs: [Job] = []
-    private var isReading: Bool = false
-    /// The times before which the next step of the pass, and the next urgent one, must not begin.
+    /// At most one for each replica. They go before the regular round.
+    private var checks: [Job] = []
+    private var regular: Job?
+    /// The job whose step runs. It is in neither of the above meanwhile.
+    private var reading: Job?
+    /// The times before which the next step of the round, and that of a check, must not begin.
     private var nextStep: UInt64?
-    private var nextUrgentStep: UInt64 = 0
-    /// The nanoseconds that the pass has taken at its rate, and its last replica so far.
-    private var pass: (time: UInt64, last: GroupID)?
-    private var suspected: [GroupID: UInt64] = [:]
+    private var nextCheckStep: UInt64 = 0
+    /// The nanoseconds that the round has taken at its rate, and its last replica so far.
+    private var round: (time: UInt64, last: GroupID)?
 
     init(context: HostContext, groups: GroupTable) { (self.context, self.groups) = (context, groups) }
 
-    /// Reads a replica now, at the rate of snapshots.
-    func suspect(_ group: Group) {
-        suspected = suspected.filter { now < $0.value + Self.suspicionInterval }
-        guard suspected[group.id] == nil else { return }
-        suspected[group.id] = now
-        jobs.insert(job(for: group, isUrgent: true), at: isReading ? 1 : 0)
+    var hasChecks: Bool { !checks.isEmpty || reading?.isCheck == true }
+
+    /// Queues a pass over a replica, unless one is queued or runs, or the last one has only just failed.
+    func check(_ group: Group) {
+        guard now >= group.evidence.nextCheck, group.snapshots != nil else { return }
+        group.evidence.beginCheck()
+        checks.append(Job(group: group, isCheck: true))
     }
 
-    private func job(for group: Group, isUrgent: Bool) -> Job {
-        Job(
-            id: group.id, group: group, step: ScrubStep(through: group.applier.applied), isUrgent: isUrgent,
-            installCount: group.snapshots?.installCount)
+    /// Whether a pass that began at `time` or later has found a replica whole. If not, one is queued: ask again.
+    func proves(_ group: Group, since time: UInt64) -> Bool {
+        guard group.damage == nil, group.halt == nil else { return false }
+        if group.evidence.isWhole(since: time) { return true }
+        check(group)
+        return false
     }
 
     /// Begins the next step, if it is due.
     func tick() {
-        if let job = jobs.first, job.group.map(groups.isRunning) != true {
-            // The outcome of a running step still comes, and is ignored.
-            (jobs, isReading) = (Array(jobs.dropFirst()), false)
-        }
+        // The outcome of a removed group's step still comes, and is ignored.
+        if let job = reading, job.group.map(groups.isRunning) != true { reading = nil }
+        guard reading == nil, var job = nextJob() else { return }
+        guard let group = job.group, groups.isRunning(group), let snapshots = group.snapshots else { return }
+        guard !job.isOutdated else { return end(job, of: group, resting: Self.repeatDelay) }
+        let progress = job.progress ?? (ScrubStep(through: group.core.durableIndex), now, snapshots.installCount)
+        job.progress = progress
+        reading = job
+        let (step, log, store) = (progress.step, group.log.file, snapshots.source.store)
+        let metadata = ReplicaMetadata(of: group)
+        snapshots.submit(
+            SnapshotTask(group: group.id) { SnapshotOutcome(content: .scrubbed(step.next(log, store, metadata))) })
+    }
+
+    private func nextJob() -> Job? {
         let due = nextStep ?? now + settings.snapshots.scrubPause
         nextStep = due
-        guard !isReading, now >= (jobs.first?.isUrgent == true ? nextUrgentStep : due) else { return }
-        if jobs.isEmpty, settings.snapshots.scrubBytesPerSecond.value > 0 { continuePass() }
-        guard let job = jobs.first, let group = job.group, let snapshots = group.snapshots else { return }
-        guard !job.isOutdated else { return jobs.removeFirst(1) }
-        let (step, log, store) = (job.step, group.log.file, snapshots.source.store)
-        let metadata = ReplicaMetadata(of: group)
-        isReading = true
-        snapshots.submit(
-            SnapshotTask(group: job.id) { SnapshotOutcome(content: .scrubbed(step.next(log, store, metadata))) })
+        if let place = checks.firstIndex(where: { now >= $0.repeatAt ?? 0 }) {
+            return now >= nextCheckStep ? checks.remove(at: place) : nil
+        }
+        guard now >= max(due, regular?.repeatAt ?? 0) else { return nil }
+        return regular.take() ?? (settings.snapshots.scrubBytesPerSecond.value > 0 ? continueRound() : nil)
     }
 
-    private func continuePass() {
-        let rest = groups.withSnapshots.lazy.filter { group in self.pass.map { group.id > $0.last } ?? true }
+    private func continueRound() -> Job? {
+        let rest = groups.withSnapshots.lazy.filter { group in self.round.map { group.id > $0.last } ?? true }
         if let group = rest.min(by: { $0.id < $1.id }) {
-            pass = (pass?.time ?? 0, group.id)
-            return jobs.append(job(for: group, isUrgent: false))
+            round = (round?.time ?? 0, group.id)
+            return Job(group: group, isCheck: false)
         }
         HostCounters.add(to: context.counters.scrubPasses)
-        nextStep = now + max(settings.snapshots.scrubPause, Self.restFactor * (pass?.time ?? 0))
-        pass = nil
+        nextStep = now + max(settings.snapshots.scrubPause, Self.restFactor * (round?.time ?? 0))
+        round = nil
+        return nil
     }
 
-    /// Takes the outcome of a step, and returns the damage that it has found.
-    func finish(_ step: ScrubStep, of group: Group) -> (part: ReplicaPart, reason: String)? {
-        guard isReading, let job = jobs.first, job.group === group else { return nil }
-        isReading = false
-        if step.isLast { jobs.removeFirst() } else { jobs[0].step = step }
-        HostCounters.add(UInt64(step.byteCount), to: context.counters.scrubbedBytes)
-        let rate = (job.isUrgent ? settings.snapshots.bytesPerSecond : settings.snapshots.scrubBytesPerSecond).value
-        let cost = UInt64(max(step.byteCount, Self.stepBytesMin)) * 1_000_000_000
-        // A rate that has just become 0 lets this replica's scrub end at the default rate.
-        let next = now + cost / (rate > 0 ? rate : SnapshotSettings.usualScrubRate)
-        if job.isUrgent {
-            nextUrgentStep = next
-        } else {
-            nextStep = next
-            pass?.time += next - now
-        }
+    /// Takes the outcome of a step. Returns the verdict and the beginning of a pass that has ended.
+    func finish(_ step: ScrubStep, of group: Group) -> (verdict: ScrubVerdict, began: UInt64)? {
+        guard var job = reading, job.group === group, let began = job.progress?.began else { return nil }
+        reading = nil
+        pace(after: step, of: job)
         report(step.mended, of: group)
-        return job.isOutdated ? nil : step.finding
+        guard !job.isOutdated else {
+            end(job, of: group, resting: Self.repeatDelay)
+            return nil
+        }
+        if let verdict = step.verdict, verdict == .whole || job.repeatAt != nil {
+            end(job, of: group, resting: verdict == .whole ? 0 : Self.repeatDelay)
+            if verdict == .whole { group.evidence.noteWhole(since: began) } else { group.evidence.doubt(now: now) }
+            return (verdict, began)
+        }
+        if step.verdict == nil { job.progress?.step = step }
+        job.repeatAt = step.verdict == nil ? nil : now + Self.repeatDelay
+        if job.isCheck { checks.insert(job, at: min(checks.count, Self.concurrentChecks - 1)) } else { regular = job }
+        return nil
+    }
+
+    private func end(_ job: Job, of group: Group, resting time: UInt64) {
+        if job.isCheck { group.evidence.endCheck(restingUntil: now + time) }
+    }
+
+    private func pace(after step: ScrubStep, of job: Job) {
+        HostCounters.add(UInt64(step.byteCount), to: context.counters.scrubbedBytes)
+        let rate = (job.isCheck ? settings.snapshots.bytesPerSecond : settings.snapshots.scrubBytesPerSecond).value
+        // A rate that has just become 0 lets this replica's scrub end at the default rate.
+        let cost =
+            UInt64(max(step.byteCount, Self.stepBytesMin)) * 1_000_000_000
+            / (rate > 0 ? rate : SnapshotSettings.usualScrubRate)
+        if job.isCheck {
+            // Others wait for a check, so it makes up for the time that it has waited for a tick.
+            nextCheckStep = max(nextCheckStep, now - min(now, settings.tickInterval)) + cost
+        } else {
+            nextStep = now + cost
+            round?.time += cost
+        }
     }
 
     private func report(_ mended: Result<[String], any Error>, of group: Group) {
