@@ -42,6 +42,22 @@ import Testing
         #expect(batch?.bytes == frames(7...9).bytes)
     }
 
+    @Test func theMessagesOfARebuildHaveTheirBytes() throws {
+        let request = RebuildRequest(
+            group: GroupID(rawValue: 1), ticket: 2, time: 3, term: 4, logEnd: SnapshotPoint(index: 5, term: 6),
+            isServing: false, isRecovering: true)
+        let answer = RebuildAnswer(group: GroupID(rawValue: 1), time: 2, term: 3, verdict: .granted)
+        func words(_ count: UInt8) -> [UInt8] { (1...count).flatMap { [$0, 0, 0, 0, 0, 0, 0, 0] } }
+        var writer = ByteWriter()
+        PeerCodec.encode(request, into: &writer)
+        PeerCodec.encode(answer, into: &writer)
+        #expect(writer.bytes == [[50, 0, 0, 0, 13], words(6), [5], [26, 0, 0, 0, 14], words(3), [7]].flatMap(\.self))
+        let decoded = try #require(PeerCodec.decode(writer.bytes))
+        #expect({ if case .rebuildRequest(request) = decoded[0] { true } else { false } }())
+        #expect({ if case .rebuildAnswer(answer) = decoded[1] { true } else { false } }())
+        #expect(PeerCodec.decode(writer.bytes.dropLast() + [8]) == nil, "an unknown verdict grants nothing")
+    }
+
     @Test func everyKindOfMessageSurvives() throws {
         for kind in Message.Kind.allCases {
             var message = append()

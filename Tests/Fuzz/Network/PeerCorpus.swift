@@ -119,7 +119,13 @@ enum PeerCorpus {
             PeerCodec.encode(TransferRequest(group: .controller, target: founders[1].id), into: &writer)
             batches.append(writer.bytes)
         }
-        return batches
+        var writer = ByteWriter()
+        PeerCodec.encode(
+            RebuildRequest(
+                group: .keyValue, ticket: 1, time: 2, term: 3, logEnd: SnapshotPoint(index: 9, term: 3),
+                isServing: true, isRecovering: false), into: &writer)
+        PeerCodec.encode(RebuildAnswer(group: .keyValue, time: 2, term: 3, verdict: .granted), into: &writer)
+        return batches + [writer.bytes]
     }()
 }
 
