@@ -122,7 +122,7 @@ import Testing
         let tries = Atomic<Int>(0)
         var now: UInt64 = 0
         for attempt in 0..<8 {
-            outages.add(outage, now: now, retry: { _ = tries.add(1, ordering: .relaxed) })
+            outages.add(outage, now: now, retry: { _ = tries.add(1, ordering: .relaxed) }, closed: nil)
             let delay = min(ClusterHost.reopenDelayMin << UInt64(attempt), ClusterHost.reopenDelayMax)
             expectTrue(outages.drainDue(now: now + delay - 1, isInUse: { _ in false }).isEmpty, "attempt \(attempt)")
             now += delay
