@@ -195,7 +195,8 @@ struct SimulatedDisk: Sendable {
     /// Simulates a failing medium: sometimes flips a bit in the range being read, permanently.
     mutating func wear(_ node: Int, _ range: Range<Int>) {
         guard faults.flipsOneIn > 0, !range.isEmpty, random.chance(1, in: faults.flipsOneIn) else { return }
-        nodes[node].damage(at: range.lowerBound + random.below(range.count), mask: 1 << UInt8(random.below(8)))
+        let position = range.lowerBound + random.below(range.count)
+        nodes[node].damage(.init(position: position, mask: 1 << UInt8(random.below(8)), mark: 0, isBelowCache: false))
         counters.flippedBits += 1
     }
 

@@ -66,7 +66,15 @@ struct SimulatedFaults: Sendable {
         var pathSuffix: String
     }
 
+    /// Reads that fail although the files are whole.
+    struct FailingReads: Sendable {
+        var reason: FileIOError.Reason
+        var count: Int
+        var pathSuffixes: [String]
+    }
+
     var planned: [Planned] = []
+    var failingReads: FailingReads?
     /// The recorded calls; nil while recording is off.
     var calls: [SimulatedCall]?
     /// Bytes that all files together may have; nil for no limit.
@@ -85,6 +93,12 @@ struct SimulatedFaults: Sendable {
 
     /// The fault that strikes this call, if any.
     mutating func strike(_ operation: FileIOError.Operation, _ path: String) -> FileIOError.Reason? {
+        if operation == .read, let reads = failingReads, reads.count > 0,
+            reads.pathSuffixes.contains(where: path.hasSuffix)
+        {
+            failingReads?.count = reads.count - 1
+            return reads.reason
+        }
         for position in planned.indices
         where planned[position].operation == operation && path.hasSuffix(planned[position].pathSuffix) {
             if planned[position].after == 0 { return planned.remove(at: position).reason }

@@ -47,9 +47,16 @@ final class SimulatedFile: File {
     }
 
     func read(into buffer: UnsafeMutableRawBufferPointer, at position: UInt64) throws(FileIOError) -> Int {
-        try use(.read, changes: false) { disk throws(FileIOError) in
+        var isFaulty = false
+        defer { if isFaulty { disk.tell(.faultyRead(path)) } }
+        return try use(.read, changes: false) { disk throws(FileIOError) in
             disk.counters.reads += 1
-            try disk.check(.read, path)
+            do throws(FileIOError) {
+                try disk.check(.read, path)
+            } catch {
+                isFaulty = true
+                throw error
+            }
             disk.spend(isSync: false)
             if isDirect { try checkAlignment(UnsafeRawBufferPointer(buffer), position, .read, disk) }
             let size = disk.nodes[node].content.count
@@ -57,10 +64,7 @@ final class SimulatedFile: File {
             let start = Int(position)
             let count = min(buffer.count, size - start)
             disk.wear(node, start..<start + count)
-            let content = disk.nodes[node].content
-            content.withUnsafeBytes {
-                buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[start..<start + count]))
-            }
+            isFaulty = disk.nodes[node].read(start..<start + count, into: buffer, isDirect: isDirect)
             disk.counters.bytesRead += count
             return count
         }

@@ -7,9 +7,21 @@ import Synchronization
 /// The state behind one simulated file system, shared with its handles.
 final class SharedDisk: Sendable {
     let state: Mutex<SimulatedDisk>
+    let observer: Mutex<(@Sendable (SimulatedEvent) -> Void)?> = Mutex(nil)
 
-    init(seed: UInt64) {
-        state = Mutex(SimulatedDisk(seed: seed))
+    init(_ disk: SimulatedDisk) {
+        state = Mutex(disk)
+    }
+
+    /// Call it without the lock, because the observer may look at the disk.
+    func tell(_ event: SimulatedEvent) { observer.withLock { $0 }?(event) }
+
+    /// Tells of a change to a name, unless the name is missing or the power is gone.
+    func announce(_ event: SimulatedEvent, at path: String) {
+        guard let observer = observer.withLock({ $0 }),
+            state.withLock({ $0.faults.changesLeft != 0 && $0.find(path) != nil })
+        else { return }
+        observer(event)
     }
 
     func use<Result: Sendable>(
@@ -30,12 +42,14 @@ final class SharedDisk: Sendable {
 
 /// A simulated file system. Relative and absolute paths name the same tree.
 public final class SimulatedFileSystem: FileSystem {
-    private let disk: SharedDisk
+    let disk: SharedDisk
 
     /// Creates an empty disk. `seed` determines all random choices.
     public init(seed: UInt64) {
-        disk = SharedDisk(seed: seed)
+        disk = SharedDisk(SimulatedDisk(seed: seed))
     }
+
+    init(_ state: SimulatedDisk) { disk = SharedDisk(state) }
 
     // MARK: fault injection
 
@@ -102,12 +116,7 @@ public final class SimulatedFileSystem: FileSystem {
 
     /// Flips bits of a stored byte, as a failing medium does.
     public func damage(_ path: String, at position: UInt64, mask: UInt8) throws(FileIOError) {
-        try disk.use { disk throws(FileIOError) in
-            guard let node = disk.find(path), position < UInt64(disk.nodes[node].content.count) else {
-                throw disk.failure(.write, path, .notFound, "there is no such byte")
-            }
-            disk.nodes[node].damage(at: Int(position), mask: mask)
-        }
+        try damage(path, at: position, mask: mask, isBelowCache: false, mark: 0)
     }
 
     /// Silently shifts the next write to a path with this suffix by `sectors`, which may be negative.
@@ -141,7 +150,7 @@ public final class SimulatedFileSystem: FileSystem {
     /// The number of simulated crashes plus 1.
     public var powerCycle: UInt64 { disk.state.withLock { $0.crashCount + 1 } }
 
-    /// Opens a file. Direct I/O differs from buffered I/O only in that it checks the alignment.
+    /// Opens a file. Direct I/O checks the alignment, and its reads also see damage below the cache.
     public func open(_ path: String, _ mode: OpenMode, _ caching: FileCaching) throws(FileIOError) -> any File {
         let (node, epoch) = try disk.use { disk throws(FileIOError) in
             disk.counters.opens += 1
@@ -214,6 +223,7 @@ public final class SimulatedFileSystem: FileSystem {
 
     /// Atomically replaces `destination`. A crash may undo this until either directory is synced.
     public func rename(_ source: String, to destination: String) throws(FileIOError) {
+        disk.announce(.willRename(source, to: destination), at: source)
         try disk.use { disk throws(FileIOError) in
             try disk.checkChange(.rename, source)
             guard let node = disk.find(source) else {
@@ -244,6 +254,7 @@ public final class SimulatedFileSystem: FileSystem {
 
     /// Removes a file name. A crash may undo this until the directory is synced.
     public func remove(_ path: String) throws(FileIOError) {
+        disk.announce(.willRemove(path), at: path)
         try disk.use { disk throws(FileIOError) in
             try disk.checkChange(.remove, path)
             guard let node = disk.find(path) else {
@@ -257,6 +268,7 @@ public final class SimulatedFileSystem: FileSystem {
 
     /// Removes a directory and its content. A crash may undo each unsynced removal separately.
     public func removeTree(_ path: String) throws(FileIOError) {
+        disk.announce(.willRemove(path), at: path)
         try disk.use { disk throws(FileIOError) in
             guard let node = disk.find(path) else { return }
             try disk.checkChange(.remove, path)

@@ -12,6 +12,15 @@ struct SimulatedNode: Sendable {
         var node: Int
     }
 
+    /// Flipped bits of one byte, which no write has replaced since.
+    struct Flaw: Sendable {
+        let position: Int
+        let mask: UInt8
+        let mark: UInt64
+        /// Whether only the device has it. `content` and `durable` then still have the good byte.
+        var isBelowCache: Bool
+    }
+
     let isDirectory: Bool
     /// Open handles; keeps the content alive after the last name is gone.
     var handles = 0
@@ -23,6 +32,7 @@ struct SimulatedNode: Sendable {
     private var dirty: [Bool] = []
     /// Bounds of the sectors that may be dirty.
     private var dirtyBounds = 0..<0
+    private(set) var flaws: [Flaw] = []
 
     // Directories, sorted bytewise.
     private(set) var entries: [Entry] = []
@@ -55,13 +65,50 @@ struct SimulatedNode: Sendable {
     }
 
     /// Silently flips bits of one byte, as a failing medium does. No sync undoes it.
-    mutating func damage(at position: Int, mask: UInt8) {
-        if position < content.count { content[position] ^= mask }
-        if position < durable.count { durable[position] ^= mask }
+    ///
+    /// Below the cache, a sector that is still to be written takes no damage.
+    mutating func damage(_ flaw: Flaw) {
+        let sector = flaw.position / sectorBytes
+        if flaw.isBelowCache, sector < dirty.count, dirty[sector] { return }
+        flaws.append(flaw)
+        if !flaw.isBelowCache { flip(flaw) }
+    }
+
+    private mutating func flip(_ flaw: Flaw) {
+        if flaw.position < content.count { content[flaw.position] ^= flaw.mask }
+        if flaw.position < durable.count { durable[flaw.position] ^= flaw.mask }
+    }
+
+    /// Lets every reader see what the device holds.
+    mutating func evict() {
+        for number in flaws.indices where flaws[number].isBelowCache {
+            flaws[number].isBelowCache = false
+            flip(flaws[number])
+        }
+    }
+
+    /// Undoes all damage but that with these marks.
+    mutating func mend(except marks: Set<UInt64>) {
+        for flaw in flaws where !flaw.isBelowCache && !marks.contains(flaw.mark) { flip(flaw) }
+        flaws.removeAll { !marks.contains($0.mark) }
+    }
+
+    /// Copies a range into a buffer, and returns whether it has damage. A direct read sees the device, after the kernel
+    /// has written the dirty pages to it. That makes nothing durable, because the device has a cache too.
+    func read(_ range: Range<Int>, into buffer: UnsafeMutableRawBufferPointer, isDirect: Bool) -> Bool {
+        content.withUnsafeBytes { buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[range])) }
+        var isDamaged = false
+        for flaw in flaws where range.contains(flaw.position) && (isDirect || !flaw.isBelowCache) {
+            if flaw.isBelowCache { buffer[flaw.position - range.lowerBound] ^= flaw.mask }
+            isDamaged = true
+        }
+        return isDamaged
     }
 
     private mutating func markDirty(_ range: Range<Int>) {
         let sectors = range.lowerBound / sectorBytes..<(range.upperBound + sectorBytes - 1) / sectorBytes
+        // The cache writes whole sectors back.
+        flaws.removeAll { $0.isBelowCache ? sectors.contains($0.position / sectorBytes) : range.contains($0.position) }
         if dirty.count < sectors.upperBound {
             dirty += [Bool](repeating: false, count: sectors.upperBound - dirty.count)
         }
@@ -143,6 +190,8 @@ struct SimulatedNode: Sendable {
         content = result
         durable = result
         forgetDirt()
+        flaws.removeAll { $0.position >= size }
+        evict()
     }
 
     private func crashedSize(_ random: inout SeededRandom) -> Int {
