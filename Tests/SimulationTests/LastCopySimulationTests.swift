@@ -63,13 +63,13 @@ import Testing
     }
 
     /// Restarts a node with a damaged fourth record, and expects that it keeps its files and says what to do.
-    private func expectRefusal(afterDamaging holder: SimulatedNode) throws {
+    private func expectRefusal(afterDamaging holder: SimulatedNode, saying advice: String) throws {
         holder.stop()
         try holder.fileSystem.damage(Self.segment, at: 500, mask: 4)
         let files = try holder.fileSystem.list("data")
         try holder.start()
         settle()
-        #expect(holder.refusal?.contains("--accept-loss t-0") == true, "\(holder.reports.texts(of: .damagedReplica))")
+        #expect(holder.refusal?.contains(advice) == true, "\(holder.reports.texts(of: .damagedReplica))")
         #expect(try holder.fileSystem.list("data").sorted() == files.sorted())
     }
 
@@ -79,10 +79,10 @@ import Testing
         target.stop()
         settle()
         place(on: [target], through: holder)
-        try expectRefusal(afterDamaging: holder)
+        try expectRefusal(afterDamaging: holder, saying: "start all nodes")
         try target.start()
         settle()
-        #expect(holder.refusal != nil && leader == nil)
+        #expect(holder.refusal?.contains("--accept-loss t-0") == true && leader == nil)
 
         holder.stop()
         _ = try GroupRepair.acceptLoss(of: "t-0", in: "data", fileSystem: holder.fileSystem)
@@ -95,7 +95,7 @@ import Testing
     @Test func aReplicaWhosePeersHaveLeftIsNotSetAside() throws {
         let holder = try fill(replicas: 3)
         place(on: [holder], through: holder)
-        try expectRefusal(afterDamaging: holder)
+        try expectRefusal(afterDamaging: holder, saying: "--accept-loss t-0")
     }
 
     @Test func aCopyThatEndsAtTheDamageGetsNoVote() throws {

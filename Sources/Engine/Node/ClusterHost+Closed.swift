@@ -34,8 +34,8 @@ extension Remedy {
         let (repair, data) = ("Server storage repair", "--data \(directory.shellWord)")
         return switch self {
         case .startNodes:
-            "its files stay until another replica has checked its own, and not all of them answer: start all nodes "
-                + "with a replica, and upgrade those that are older"
+            "another replica must check its files first, and not all of them answer: start all nodes with a replica, "
+                + "and upgrade those that are older"
         case .restart: "restart this node, which then repairs the group"
         case .rebuild:
             "no intact replica is known to have all its entries: restore a backup, or stop this node and give its "
@@ -47,8 +47,8 @@ extension Remedy {
             "no intact replica is left: check the disks, and then restore a backup, or stop all nodes and make a new "
                 + "cluster from what this one can read with: Server recover \(data)"
         case .replaceMember:
-            "restore the file from a backup, or remove this member from the cluster and add it again with an empty data "
-                + "folder"
+            "restore the file from a backup, or remove this member from the cluster and add it again with an empty "
+                + "data folder"
         case .rewriteRegistry: "\(repair) --registry \(data)"
         }
     }

@@ -1,6 +1,6 @@
 // Opens a group's log, hard state and membership, and checks them against each other. A replica with missing data
 // counts as damaged, never as new. It stays closed until a peer grants its rebuild, or is refused with an error that
-// names it; a term is never invented. Used at startup and when a topic appears. Blocks; never called on the host's thread.
+// names it; a term is never invented. Used at startup and when a topic appears. Blocks, so the host never calls it.
 import Base
 import Broker
 import Cluster
@@ -121,7 +121,8 @@ struct GroupOpener: Sendable {
             guard error.isDamage else { throw .log(error) }
             throw stateRefusal(
                 files,
-                "\(error.path): \(error.message); the replica may have voted, and a guessed term could let it vote twice"
+                "\(error.path): \(error.message); the replica may have voted, and a guessed term could let it vote "
+                    + "twice"
             )
         }
     }
@@ -252,7 +253,7 @@ struct GroupOpener: Sendable {
         damaged(files, state, "\(error)", mayLackEnd: error.code == .incomplete, isInLog: true)
     }
 
-    /// The error for a replica whose files are damaged. It changes none of them.
+    /// The error for a replica whose files are damaged. It changes neither the log nor the store.
     /// - Parameter mayLackEnd: files of the log were deleted, cut or replaced, so they don't show where it ended.
     func damaged(
         _ files: GroupFiles, _ state: HardStateFile, _ why: String, mayLackEnd: Bool = false, isInLog: Bool = false
@@ -260,6 +261,12 @@ struct GroupOpener: Sendable {
         guard hasPeers(files) else {
             return refusal(
                 files, "\(why); there is no other replica to rebuild it from, so it stays closed", .acceptLoss)
+        }
+        do throws(SegmentedLogError) {
+            // Files that an operator puts back may lack entries, such as those that only the journal had.
+            if mayLackEnd, !state.mayHaveLostWrites { try state.noteLostWrites() }
+        } catch {
+            return .log(error)
         }
         // A file that can't be read leaves the end unknown.
         let end = mayLackEnd ? nil : try? lastEntry(of: files, state)

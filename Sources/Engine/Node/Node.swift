@@ -302,7 +302,7 @@ public enum NodeError: Error, Sendable, CustomStringConvertible {
         case .snapshot(let failure): failure.description
         case .inconsistent(let why): why
         case .refused(let replica, let why): "\(replica) is refused: \(why)"
-        case .damaged(let damage): "\(damage.reason); its files stay until another replica has checked its own"
+        case .damaged(let damage): "\(damage.reason); its files are kept"
         }
     }
 }

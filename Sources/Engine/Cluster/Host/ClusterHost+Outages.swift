@@ -35,10 +35,10 @@ extension ClusterHost {
             reason: reason, isRetried: retry != nil)
         takeOut(id, because: reason)
         groups.beginOutage(outage, retry: retry, closed: closed)
-        if closed != nil { repairs.noteClosed(id) }
+        if closed != nil { repairs.noteClosed(outage) }
         router.parked.drain(of: id).fail(outage.error)
         diagnostics.report(.groupUnavailable, "\(outage.name) is out of service on this node: \(reason)")
-        context.callbacks.outageObserver(id, outage)
+        context.callbacks.outageObserver(id, groups.outages.outage(of: id))
     }
 
     /// All groups that are out of service on this node, by number.

@@ -171,7 +171,7 @@ public final class ClusterHost: HostPart {
         context.callbacks.remedy = remedy
     }
 
-    /// Sets the source of closures that reopen a group with an empty store, if its log is whole from the first entry on.
+    /// Sets the source of closures that reopen a group with an empty store, if its log is whole from entry 1 on.
     package func replayStores(by replay: @escaping (GroupID, _ damage: String) -> (@Sendable () -> Void)?) {
         context.callbacks.replay = replay
     }

@@ -77,6 +77,12 @@ final class GroupTable: HostPart {
         outages.add(outage, now: now, retry: retry, closed: closed)
     }
 
+    /// Adds the operator's next step to the reason of an outage.
+    func advise(_ words: String, about id: GroupID) {
+        outages.advise(words, about: id)
+        if let outage = outages.outage(of: id) { context.callbacks.outageObserver(id, outage) }
+    }
+
     /// See ``OutageTable/rebuildClosed(_:now:)``.
     func rebuildClosed(_ id: GroupID) -> Bool { outages.rebuildClosed(id, now: now) }
 

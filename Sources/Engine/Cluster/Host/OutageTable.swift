@@ -9,21 +9,31 @@ struct OutageTable {
         var retry: (@Sendable () -> Void)?
         /// Set if the replica's files are damaged, until its rebuild is granted.
         var closed: ClosedReplica?
+        /// What the operator was last told about a closed replica. It outlives the attempts.
+        var advice: String?
+
+        var advisedOutage: GroupOutage {
+            var outage = outage
+            if let advice { outage.reason += "; " + advice }
+            return outage
+        }
     }
     private var entries: [GroupID: Entry] = [:]
 
     var isEmpty: Bool { entries.isEmpty }
     /// All outages, sorted by group.
-    var all: [GroupOutage] { entries.values.map(\.outage).sorted { $0.group < $1.group } }
+    var all: [GroupOutage] { entries.values.map(\.advisedOutage).sorted { $0.group < $1.group } }
 
-    func outage(of id: GroupID) -> GroupOutage? { entries[id]?.outage }
+    func outage(of id: GroupID) -> GroupOutage? { entries[id]?.advisedOutage }
 
     func closed(_ id: GroupID) -> ClosedReplica? { entries[id]?.closed }
+
+    mutating func advise(_ words: String, about id: GroupID) { entries[id]?.advice = words }
 
     /// Lets a closed replica's rebuild take the place of its next attempt. Returns false while an attempt is under way.
     mutating func rebuildClosed(_ id: GroupID, now: UInt64) -> Bool {
         guard var entry = entries[id], let closed = entry.closed, entry.retryAt != .max else { return false }
-        (entry.retry, entry.retryAt, entry.attempts, entry.closed) = (closed.rebuild, now, 0, nil)
+        (entry.retry, entry.retryAt, entry.attempts, entry.closed, entry.advice) = (closed.rebuild, now, 0, nil, nil)
         entries[id] = entry
         return true
     }
@@ -35,7 +45,7 @@ struct OutageTable {
         let delay = min(ClusterHost.reopenDelayMin << UInt64(min(attempts - 1, 16)), ClusterHost.reopenDelayMax)
         entries[outage.group] = Entry(
             outage: outage, attempts: attempts, retryAt: retry == nil ? .max : now + delay, retry: retry,
-            closed: closed)
+            closed: closed, advice: closed == nil ? nil : before?.advice)
     }
 
     /// Ends a group's outage. Returns false if it had none.

@@ -30,7 +30,7 @@ struct RebuildAnswer: Hashable {
         case follows = 4
         /// The sender knows of no damage and of no leader, and may lack entries of the member that asks.
         case older = 5
-        /// The sender is checking its files, or the group still needs the member that asks, or it is another one's turn.
+        /// The sender is checking its files, or the member that asks is still needed, or must await its turn.
         case wait = 6
         case granted = 7
     }

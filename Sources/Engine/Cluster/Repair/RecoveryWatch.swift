@@ -38,12 +38,13 @@ final class RecoveryWatch: HostPart {
 
     /// Whether a replica may be new, and wait until a leader adds it.
     private func mayWaitForItsTurn(_ group: Group) -> Bool {
-        guard group.core.lastEverHeld == nil, !group.core.voters.contains(member.id) else { return false }
-        // A rebuilt replica that came by a move looks the same, but has kept its term.
+        guard group.core.lastEverHeld == nil else { return false }
+        // A replica that has lost its log's end looks the same, but has kept its term.
         guard group.core.term > 0 else { return true }
-        if let leader = context.callbacks.leaderOf(group.id), liveness.isAlive(leader) { return true }
         let target = group.target(orElse: desired.target)
-        return !(target.voters + target.leaving).allSatisfy(liveness.isAlive)
+        guard (target.voters + target.leaving).allSatisfy(liveness.isAlive) else { return true }
+        return !group.core.voters.contains(member.id)
+            && context.callbacks.leaderOf(group.id).map(liveness.isAlive) == true
     }
 
     private func callOperator(for group: Group) {

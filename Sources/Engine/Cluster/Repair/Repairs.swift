@@ -1,6 +1,6 @@
 // The gate of every step by which this node gives up files: the side that asks. A replica that is damaged or closed, or
-// whose disk lacks space for its rebuild, asks its peers until one grants the permission (see `Witness`). Without it the
-// files stay, and the operator is called (Docs/Decisions/0034-a-cluster-heals-itself.md).
+// whose disk lacks space for its rebuild, asks its peers until one grants the permission (see `Witness`). Without it
+// the files stay, and the operator is called (Docs/Decisions/0034-a-cluster-heals-itself.md).
 import FileIO
 import Raft
 import SegmentedLog
@@ -60,7 +60,11 @@ final class Repairs: HostPart {
     }
 
     /// Counts an attempt after which a replica stays closed. It asks only after the second, as an error may pass.
-    func noteClosed(_ id: GroupID) { self[id].noteClosed(now: now) }
+    func noteClosed(_ outage: GroupOutage) {
+        self[outage.group].noteClosed(now: now)
+        guard self[outage.group].closings == 2 else { return }
+        context.diagnostics.report(.damagedReplica, "\(outage.name): \(outage.reason)")
+    }
 
     /// Takes the next steps. Returns the stores that are to be replayed from their logs, with the reasons.
     func tick() -> [(id: GroupID, reason: String)] {
@@ -88,7 +92,7 @@ final class Repairs: HostPart {
         send(request, to: peers)
         guard let remedy = self[id].dueRemedy(peers: peers, lastResort: closed.lastResort, now: now) else { return }
         let name = groups.outages.outage(of: id)?.name ?? context.callbacks.nameOfGroup(id)
-        advise(remedy, for: name, "it stays closed")
+        groups.advise(advise(remedy, for: name, "it stays closed"), about: id)
     }
 
     /// Returns a reason if the replica's store is to be replayed.
@@ -187,7 +191,6 @@ final class Repairs: HostPart {
         if group.halt != nil, let damage = group.damage { group.setHalt(because: "\(damage); \(advice)") }
     }
 
-    @discardableResult
     private func advise(_ remedy: Remedy, for name: String, _ state: String) -> String {
         let words = context.callbacks.remedy(name, remedy)
         context.diagnostics.report(.damagedReplica, "\(name): \(state): \(words)")
