@@ -55,7 +55,7 @@ import Testing
         let decoded = try #require(PeerCodec.decode(writer.bytes))
         #expect({ if case .rebuildRequest(request) = decoded[0] { true } else { false } }())
         #expect({ if case .rebuildAnswer(answer) = decoded[1] { true } else { false } }())
-        #expect(PeerCodec.decode(writer.bytes.dropLast() + [8]) == nil, "an unknown verdict grants nothing")
+        #expect(PeerCodec.decode(writer.bytes.dropLast() + [9]) == nil, "an unknown verdict grants nothing")
     }
 
     @Test func everyKindOfMessageSurvives() throws {

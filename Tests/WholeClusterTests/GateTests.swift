@@ -22,8 +22,8 @@ private let second = SimulatedTime.second
     private static let count = 200
     private static let storeFiles = [".sst", ".data"]
 
-    /// A cluster whose keys are in files, and which has just been started, so that its caches are empty. Even seeds have
-    /// an LSM tree, and odd ones a hash log.
+    /// A cluster whose keys are in files, and which has just been started, so that its caches are empty. Even seeds
+    /// have an LSM tree, and odd ones a hash log.
     private func filled(seed: UInt64, size: Int = 3, keepsLog: Bool = false) throws -> SimulatedCluster {
         var snapshots = SnapshotSettings.small
         snapshots.scrubBytesPerSecond.value = 0
@@ -138,6 +138,18 @@ private let second = SimulatedTime.second
         try expectAllKeys(cluster, appendedTo: 100)
     }
 
+    @Test func readsThatKeepFailingOnWholeFilesNeverAskForALoss() throws {
+        let cluster = try filled(seed: 3, size: 1)
+        let node = cluster.nodes[0]
+        for number in 0..<7 {
+            node.fileSystem.failReads(1, pathSuffixes: Self.storeFiles)
+            _ = try read(key: 20 * number, at: node)
+            cluster.world.run(for: 5 * second)
+        }
+        #expect(hasSaid("restart this node", node) && !hasSaid("--accept-loss", node))
+        try expectAllKeys(cluster)
+    }
+
     // MARK: damage on every node
 
     @Test(arguments: [2, 3] as [UInt64]) func haltedReplicasKeepTheirFilesAndServeStaleReads(seed: UInt64) throws {
@@ -213,6 +225,29 @@ private let second = SimulatedTime.second
         #expect(mostAway == 1)
         try expectAllKeys(cluster)
         #expect(try copies(on: followers).count == 2 * followers.count && copies(on: [leader]) == [])
+    }
+
+    @Test func aHaltedFollowerThatCommitsNeedAsksForTheNodeThatIsDown() throws {
+        let cluster = try filled(seed: 2)
+        let followers = cluster.nodes.filter { $0 !== cluster.leader }
+        followers[0].stop()
+        try damage(key: 100, on: followers[1])
+        try append(toKey: 100, in: cluster)
+        cluster.world.run(for: 15 * second)
+        #expect(followers[1].refusal?.contains("start all nodes") == true)
+        #expect(try takesWrites(cluster) && copies(on: cluster.nodes) == [])
+        try followers[0].start()
+        try expectAllKeys(cluster, appendedTo: 100)
+    }
+
+    @Test func aConsumersFailedReadHasTheLeaderCheckedAndRebuilt() throws {
+        let run = try records(on: filled(seed: 2))
+        let leader = try run.leader(of: TransactionRun.left)
+        leader.fileSystem.failReads(.max, pathSuffixes: ["events-0/00000000000000000000.log"])
+        leader.node?.broker.fetch(topic: "events", partition: 0, offset: 0, maxBytes: 1, waitMilliseconds: 0) { _ in }
+        #expect(run.world.run(for: 10 * second) { hasSaid("is rebuilt", leader) })
+        leader.fileSystem.failReads(0)
+        #expect(try run.keys(of: TransactionRun.left).count == 20)
     }
 
     // MARK: moves

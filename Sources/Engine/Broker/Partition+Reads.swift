@@ -71,7 +71,7 @@ extension Partition {
         } catch let error as SegmentedLogError {
             // Retention may have taken it away a moment ago.
             if offset < logStartOffset { throw removed(offset) }
-            if error.isDamage { damaged(error) }
+            if error.isUnreadable { damaged(error) }
             guard error.code == .outOfRange, base?.exists == true else { throw .storage("\(error)") }
             // The cleaner may have moved it from the log to the base. Each retry needs another such change.
             guard error.path == log.path, found.nextOffset < baseEnd else { throw .unavailable("\(error); try again") }

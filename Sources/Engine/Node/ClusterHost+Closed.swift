@@ -5,7 +5,7 @@ import Raft
 import SegmentedLog
 
 extension ClusterHost {
-    /// Keeps a replica out of service. It is opened again if the error may pass, or rebuilt once a peer grants that.
+    /// Keeps a replica out of service. Unless it is refused, it is opened again, or rebuilt once a peer grants that.
     /// - Parameters:
     ///   - peers: the other nodes with a replica; nil if all members have one.
     ///   - lastResort: what helps if none of them is intact.
@@ -15,7 +15,7 @@ extension ClusterHost {
         lastResort: Remedy = .recover, open: @escaping @Sendable (ReplicaRepair?) -> Void
     ) {
         let reason = "it can't be opened: \(error)"
-        guard case .group(let passes) = error.openingScope else { return stop(because: "\(name): \(reason)") }
+        guard error.openingScope != .node else { return stop(because: "\(name): \(reason)") }
         var closed: ClosedReplica?
         if case .damaged(let damage) = error {
             closed = ClosedReplica(
@@ -24,7 +24,7 @@ extension ClusterHost {
             ) { open(.rebuild(damage)) }
         }
         let retry: @Sendable () -> Void = { open(nil) }
-        setUnavailable(id, named: name, because: reason, retry: passes ? retry : nil, closed: closed)
+        setUnavailable(id, named: name, because: reason, retry: error.isRefusal ? nil : retry, closed: closed)
     }
 }
 
@@ -36,7 +36,7 @@ extension Remedy {
         case .startNodes:
             "another replica must check its files first, and not all of them answer: start all nodes with a replica, "
                 + "and upgrade those that are older"
-        case .restart: "restart this node, which then repairs the group"
+        case .restart: "restart this node, which then opens the replica anew"
         case .rebuild:
             "no intact replica is known to have all its entries: restore a backup, or stop this node and give its "
                 + "replica up with: \(repair) --rebuild \(replica) \(data)"

@@ -41,41 +41,30 @@ extension GroupOpener {
         OpenedGroup, ControllerSnapshot?
     ) {
         let group = try open(files, repair: repair)
-        let folder = directory(of: files)
-        let damage: String
-        var mayLackEnd = false
+        let snapshot: ControllerSnapshot?
         do throws(ControllerSnapshotError) {
-            let snapshot = try ControllerSnapshot.load(beside: folder, fileSystem)
-            let gap = Self.gap(between: snapshot?.point, and: group.log)
-            guard let found = gap ?? Self.damage(in: group.log, after: snapshot?.point) else {
-                return (group, snapshot)
-            }
-            (damage, mayLackEnd) = (found, gap != nil)
+            snapshot = try ControllerSnapshot.load(beside: directory(of: files), fileSystem)
         } catch {
             switch error {
             case .unreadable(let error): throw .files(error)
             case .newerVersion: throw .refused(replica: files.title, why: "\(error)")
             case .damaged: break
             }
-            if group.log.firstIndex == 1, Self.damage(in: group.log, after: nil) == nil {
-                diagnostics.report(
-                    .damagedReplica, "\(files.title): \(error); it is made anew from the log, which is complete")
-                return (group, nil)
+            guard group.log.firstIndex == 1, try damage(in: group.log, from: 1) == nil else {
+                throw damaged(files, group.hardStateFile, "\(error)")
             }
-            damage = "\(error)"
+            diagnostics.report(
+                .damagedReplica, "\(files.title): \(error); it is made anew from the log, which is complete")
+            return (group, nil)
         }
-        throw damaged(files, group.hardStateFile, damage, mayLackEnd: mayLackEnd)
-    }
-
-    /// Reads the entries that are to be replayed, because the controller can't be rebuilt once the node runs.
-    private static func damage(in log: SegmentedLog, after state: SnapshotPoint?) -> String? {
-        do throws(SegmentedLogError) {
-            _ = try log.hash(from: (state?.index ?? 0) + 1, through: log.lastIndex)
-            return nil
-        } catch {
-            // The replay meets any other failure too, and reports it.
-            return error.isDamage ? "\(error)" : nil
+        if let gap = Self.gap(between: snapshot?.point, and: group.log) {
+            throw damaged(files, group.hardStateFile, gap, mayLackEnd: true)
         }
+        // The entries to replay are read now, because the controller can't be rebuilt once it runs.
+        if let found = try damage(in: group.log, from: (snapshot?.point.index ?? 0) + 1) {
+            throw damaged(files, group.hardStateFile, found)
+        }
+        return (group, snapshot)
     }
 
     /// Describes the gap between the state and the log; nil when the log goes on where the state ends.

@@ -43,11 +43,11 @@ extension GroupOpener {
                 try startGroup(files, state, place, repair: nil, on: host, clock: clock)
             }
         } catch {
-            if case .damaged = error {
-                (started, failure) = (try standIn(for: place, on: host, clock: clock), error)
-            } else {
-                guard error.openingScope == .group(passes: false) else { throw error }
+            guard error.openingScope == .group(passes: false) else { throw error }
+            if error.isRefusal {
                 host.setUnavailable(.keyValue, because: "it can't be opened: \(error)")
+            } else {
+                (started, failure) = (try standIn(for: place, on: host, clock: clock), error)
             }
         }
         let watches = started.map {

@@ -72,25 +72,24 @@ extension GroupOpener {
     private func replay(
         _ files: GroupFiles, _ place: StorePlace, _ group: OpenedGroup, because damage: String
     ) throws(NodeError) -> OpenedStore? {
-        guard try isComplete(group.log) else { return nil }
+        guard group.log.firstIndex == 1, try self.damage(in: group.log, from: 1) == nil else { return nil }
         diagnostics.report(
             .damagedReplica, "\(files.title): \(damage); the store is made anew from the log, which is complete")
         try setAside(place.storeFolder)
         return opened(files, place, try openStore(place), group)
     }
 
-    /// Whether a log begins with the first entry, and is whole on the device.
-    private func isComplete(_ log: SegmentedLog) throws(NodeError) -> Bool {
-        guard log.firstIndex == 1 else { return false }
+    /// Reads a log's entries from `first` on from the device, and describes their damage; nil if they are whole.
+    func damage(in log: SegmentedLog, from first: UInt64) throws(NodeError) -> String? {
         do throws(SegmentedLogError) {
-            var next = log.firstIndex
+            var next = first
             while next <= log.lastIndex {
                 next = try log.scrub(from: next, through: log.lastIndex, bytesMax: 1 << 20).next
             }
-            return true
+            return nil
         } catch {
-            guard error.isDamage || error.cause?.reason == .device else { throw .log(error) }
-            return false
+            guard error.isUnreadable else { throw .log(error) }
+            return "\(error)"
         }
     }
 

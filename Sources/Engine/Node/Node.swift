@@ -271,6 +271,8 @@ public enum NodeError: Error, Sendable, CustomStringConvertible {
     /// A replica with peers stays closed until one of them has checked its own files. It is then rebuilt.
     case damaged(ReplicaDamage)
 
+    var isRefusal: Bool { if case .refused = self { true } else { false } }
+
     /// Whether the device could not read a part of a file.
     var isBadSector: Bool {
         let cause: FileIOError? =
@@ -288,8 +290,7 @@ public enum NodeError: Error, Sendable, CustomStringConvertible {
         case .files(let error): FailureScope(opening: error)
         case .log(let error): FailureScope(opening: error)
         case .storage(.io(let error)): FailureScope(opening: error)
-        case .damaged: .group(passes: true)
-        case .storage, .snapshot, .inconsistent, .refused: .group(passes: false)
+        case .storage, .snapshot, .inconsistent, .refused, .damaged: .group(passes: false)
         }
     }
 

@@ -29,6 +29,9 @@ public struct SegmentedLogError: Error, Sendable, Hashable, CustomStringConverti
     /// Whether files are missing, truncated, replaced or altered, as opposed to an I/O error.
     public var isDamage: Bool { code == .corruption || code == .incomplete }
 
+    /// Whether a read has met damage, or a sector that the device can't deliver. The latter may pass.
+    package var isUnreadable: Bool { isDamage || cause?.reason == .device }
+
     /// The kind of failure.
     public var code: Code
     /// The problem and its remedy, in words. May be empty if there is a `cause`.

@@ -226,7 +226,7 @@ package final class LogCleaner: Sendable {
         guard !isOvertaken else { return }
         topics.cleaning.countFailure()
         inbox.diagnostics.report(.cleaningFailed, "\(partition.title) can't be cleaned, and is tried again: \(error)")
-        if error.isDamage { check(partition, because: "\(error)") }
+        if error.isUnreadable { check(partition, because: "\(error)") }
     }
 
     private func check(_ partition: Partition, because reason: String) {

@@ -207,7 +207,7 @@ package final class PartitionBase: Sendable {
             do throws(SegmentedLogError) {
                 if try folder.readManifest(in: folder.path, on: folder.fileSystem.device) != nil { return nil }
             } catch {
-                guard error.isDamage || error.cause?.reason == .device else { throw error }
+                guard error.isUnreadable else { throw error }
             }
             try onDisk { () throws(FileIOError) in try folder.store(manifest) }
             return "\(folder.path)/\(BaseFolder.manifestName)"

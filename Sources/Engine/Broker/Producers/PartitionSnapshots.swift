@@ -138,7 +138,7 @@ public final class PartitionSnapshots: SnapshotStore {
             } catch {
                 let failure = unreadable(error)
                 partition.failReadingProducers(error.isDamage ? failure.description : nil)
-                if error.isDamage { damaged(error) }
+                if error.isUnreadable { damaged(error) }
                 throw failure
             }
             partition.finishReadingProducers(table)
@@ -407,7 +407,7 @@ extension PartitionSnapshots: ScrubbedSnapshotStore {
         do throws(SegmentedLogError) {
             return try partition.base?.scrub(&position, bytesMax: bytesMax)
         } catch {
-            throw SnapshotFailure("\(error)", isDamage: error.isDamage || error.cause?.reason == .device)
+            throw SnapshotFailure("\(error)", isDamage: error.isUnreadable)
         }
     }
 }

@@ -29,7 +29,7 @@ extension Group {
     ///   - isGone: tells whether a node has left the cluster.
     ///   - isAlive: tells whether a node is this one or in contact with it.
     ///   - isFit: tells whether a node can take entries now.
-    ///   - isWhole: tells whether this replica's files were checked since the move began.
+    ///   - isWhole: tells whether this replica's files were checked since it leads and the move began.
     /// - Returns: true if the step adds a replica.
     func reconcile(
         orElse all: GroupTarget, mayRemove: Bool, mayAdd: Bool, isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool,

@@ -102,7 +102,7 @@ final class MembershipReconciler: HostPart {
                 let isFilled = group.reconcile(
                     orElse: all, mayRemove: group.id != .controller || now >= removalsDue, mayAdd: mayAdd,
                     isGone: { declared.member($0) == nil }, isAlive: liveness.isAlive, isFit: liveness.takesEntries,
-                    isWhole: { scrubber.proves(group, since: group.members.assignedAt) })
+                    isWhole: { scrubber.proves(group, since: max(group.members.assignedAt, group.ledSince)) })
                 if isPartition, isFilled { filling += 1 }
                 if !group.members.hasReached(group.target(orElse: all)) { areSettled = false }
             }

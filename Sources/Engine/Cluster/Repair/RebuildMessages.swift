@@ -30,9 +30,11 @@ struct RebuildAnswer: Hashable {
         case follows = 4
         /// The sender knows of no damage and of no leader, and may lack entries of the member that asks.
         case older = 5
-        /// The sender is checking its files, or the member that asks is still needed, or must await its turn.
+        /// The sender is checking its files, or it is another member's turn.
         case wait = 6
         case granted = 7
+        /// The sender leads, and can't commit without the member that asks.
+        case needed = 8
     }
 
     var group: GroupID

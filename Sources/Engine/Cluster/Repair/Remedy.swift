@@ -4,7 +4,7 @@
 package enum Remedy: String, Sendable {
     /// Start the other nodes that have a replica, and read their logs.
     case startNodes
-    /// Restart this node, because the controller is not rebuilt while the node runs.
+    /// Restart this node, because its controller is damaged, or reads fail although the files are whole.
     case restart
     /// Give the replica up, although the intact replicas may be older.
     case rebuild

@@ -96,7 +96,9 @@ struct RepairCase {
 
     /// Whether to try a replay now. It is tried once, after no peer has helped for `delay`.
     mutating func beginsReplay(after delay: UInt64, now: UInt64) -> Bool {
-        guard !hasReplayed, now >= lastHelp + delay else { return false }
+        // A replay takes the replica away for a moment, so it waits while commits need it.
+        let isNeeded = answers.keys.contains { verdict(of: $0, now: now) == .needed }
+        guard !hasReplayed, !isNeeded, now >= lastHelp + delay else { return false }
         hasReplayed = true
         return true
     }
@@ -114,7 +116,7 @@ struct RepairCase {
         guard now >= lastHelp + Self.operatorDelay else { return nil }
         if verdicts.contains(nil) { return dueRemedy(.startNodes, now: now) }
         guard now >= lastAbsence + Self.operatorDelay else { return nil }
-        guard verdicts.contains(.follows) else {
+        guard verdicts.contains(.follows) || verdicts.contains(.needed) else {
             return dueRemedy(verdicts.contains(.older) ? .rebuild : lastResort, now: now)
         }
         // An intact follower would have taken over by now, if it did not need this leader's damaged files first.

@@ -177,7 +177,7 @@ final class Repairs: HostPart {
     // MARK: the operator
 
     private func callOperator(for group: Group, peers: [NodeID]) {
-        let remedy: Remedy? =
+        var remedy: Remedy? =
             if peers.isEmpty {
                 self[group.id].dueRemedy(.acceptLoss, now: now)
             } else if group.id == .controller {
@@ -185,9 +185,14 @@ final class Repairs: HostPart {
             } else {
                 self[group.id].dueRemedy(peers: peers, lastResort: .recover, now: now)
             }
+        var state = peers.isEmpty ? "it is damaged, and no other replica has it" : "it is damaged on this node"
+        if remedy != nil, !group.isDivergent, group.evidence.isWhole(since: 0) {
+            // No loss is advised while the device holds whole files.
+            (remedy, state) = (.restart, "its files are whole, yet its reads keep failing; check the disk")
+        }
         guard let remedy else { return }
-        let (name, state) = (context.callbacks.nameOfGroup(group.id), "it is damaged on this node")
-        let advice = advise(remedy, for: name, peers.isEmpty ? "\(state), and no other replica has it" : state)
+        let name = context.callbacks.nameOfGroup(group.id)
+        let advice = advise(remedy, for: name, state)
         if group.halt != nil, let damage = group.damage { group.setHalt(because: "\(damage); \(advice)") }
     }
 

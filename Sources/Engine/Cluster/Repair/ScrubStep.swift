@@ -61,7 +61,7 @@ struct ScrubStep: Sendable {
         } catch {
             // A trim has removed these entries, and the next step goes on behind them.
             guard nextIndex >= log.firstIndex else { return }
-            verdict = error.isDamage || error.cause?.reason == .device ? .damagedLog("\(error)") : .unknown("\(error)")
+            verdict = error.isUnreadable ? .damagedLog("\(error)") : .unknown("\(error)")
         }
     }
 }

@@ -40,7 +40,7 @@ final class Witness: HostPart {
         if group.core.role == .leader {
             // A leader of an older term may lack entries that the peer has acknowledged.
             guard group.core.term >= request.term else { return .follows }
-            guard isTurn(of: peer, for: request, in: group) else { return .wait }
+            if let verdict = objection(to: request, of: peer, in: group, since: firstAsked) { return verdict }
         } else {
             // An election may need the vote of a closed replica, which gets its vote back only when it is rebuilt.
             guard group.core.leader == nil, !request.isServing else { return .follows }
@@ -51,14 +51,22 @@ final class Witness: HostPart {
         guard scrubber.proves(group, since: firstAsked),
             group.evidence.reserve(for: peer, now: now, until: now + Self.reservationFactor * permissionTime)
         else { return .wait }
+        // The peer counts for no majority until it answers again.
+        if request.isServing { group.step(.unreachable(peer)) }
         return .granted
     }
 
-    /// Whether this leader is rebuilding no other voter, and can commit without the peer.
-    private func isTurn(of peer: NodeID, for request: RebuildRequest, in group: Group) -> Bool {
+    /// Why a leader can't let the peer go now; nil if it rebuilds no other voter, and can commit without the peer.
+    private func objection(to request: RebuildRequest, of peer: NodeID, in group: Group, since firstAsked: UInt64)
+        -> RebuildAnswer.Verdict?
+    {
         func takesEntries(_ node: NodeID) -> Bool { liveness.isAlive(node) && !context.lowMembers.contains(node) }
-        if request.isRecovering { return true }
-        if group.core.recoveringVoters.contains(where: { $0 != peer && takesEntries($0) }) { return false }
-        return !request.isServing || group.core.canSpare(peer, counting: takesEntries)
+        if request.isRecovering { return nil }
+        if group.core.recoveringVoters.contains(where: { $0 != peer && takesEntries($0) }) { return .wait }
+        guard request.isServing else { return nil }
+        // A sleeping leader does not notice that a replica has closed. The read keeps it awake until it would have.
+        inbox.post(.read(group.id, ReadRequest(patience: liveness.lossTime) { _ in }))
+        if now < firstAsked + 2 * liveness.lossTime { return .wait }
+        return group.core.canSpare(peer, counting: takesEntries) ? nil : .needed
     }
 }
