@@ -104,7 +104,7 @@ import Testing
         let total = sample.model.frames.count
         // The newest sync marker precedes the last batch, so only that batch may be treated as a torn write.
         let promised = total - sample.lastBatch
-        var prefixes = 0
+        var (prefixes, cuts) = (0, 0)
         var errors = 0
         for (position, file) in sample.files.enumerated() {
             for byte in file.bytes.indices {
@@ -118,11 +118,14 @@ import Testing
                     continue
                 }
                 prefixes += 1
+                if count < total { cuts += 1 }
                 #expect(count >= promised, "\(what): entries that a marker promises are gone")
                 if file.name.hasSuffix(".index") { #expect(count == total, "\(what)") }
             }
         }
-        #expect(errors > 200 && prefixes > 50)
+        // Only a flip that makes a zero at the edge of a frame or a sector looks like a torn write.
+        #expect(errors > 200 && cuts <= 3)
+        if sample.files.count > 1 { #expect(prefixes > 50) }
     }
 
     @Test func everyFlippedByteIsFoundByTheVerifier() throws {

@@ -114,6 +114,27 @@ extension FrameHeader {
             kind: kind, payloadCount: get(8), recordCount: get(12), index: get(16), term: get(24), baseOffset: get(32))
     }
 
+    /// Where the frames in `bytes` begin; nil unless these are intact frames from end to end.
+    static func starts(in bytes: UnsafeRawBufferPointer) -> [Int]? {
+        var (starts, place) = ([Int](), 0)
+        while let base = bytes.baseAddress, place < bytes.count {
+            guard bytes.count - place >= byteCount, case .frame(let header, let checksum) = decode(base + place),
+                bytes.count - place >= header.frameByteCount,
+                strata_crc32c(0, base + place + byteCount, Int(header.payloadCount)) == checksum
+            else { return nil }
+            starts.append(place)
+            place += header.frameByteCount
+        }
+        return starts
+    }
+
+    /// Reads the first 48 of `bytes`.
+    static func decode(_ bytes: [UInt8]) -> DecodedHeader {
+        guard bytes.count >= byteCount else { return .invalid("a header is cut short") }
+        // Unsafe: the array is not empty, and is only read during the call.
+        return bytes.withUnsafeBytes { decode($0.baseAddress!) }
+    }
+
     /// Reads 48 bytes at `source`.
     static func decode(_ source: UnsafeRawPointer) -> DecodedHeader {
         func get<Value: FixedWidthInteger>(_ offset: Int, _: Value.Type) -> Value {

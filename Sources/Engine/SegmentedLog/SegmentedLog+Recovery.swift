@@ -1,6 +1,7 @@
 // Opens a log. A closed segment is trusted if its index file matches, because it was durable before its successor was
 // created. The last segment is read in full. A bad frame there is cut off as a torn write, unless a later sync marker
-// proves that it was durable: then it is corruption, and the log does not open. Nothing is repaired by guessing.
+// proves that it was durable, or no torn write explains it: then it is corruption, and the log does not open. Nothing
+// is repaired by guessing.
 public import FileIO
 
 /// A log as it was found.
@@ -224,6 +225,9 @@ struct LogOpening {
         }
         let reason = scan.bad ?? "bytes follow that are not a frame"
         try checkDurableEnd(of: closed + [scan.segment], bad: rest.dirtyEnd == nil ? nil : reason)
+        if let dirtyEnd = rest.dirtyEnd, try isDamage(in: file, at: end, dirtyEnd: dirtyEnd, size: size) {
+            throw corruption("\(reason), and no interrupted write explains that", path, end)
+        }
         let torn = rest.dirtyEnd.map {
             SegmentedLog.TornTail(path: path, offset: end, byteCount: $0 - end, reason: reason)
         }
@@ -249,6 +253,29 @@ struct LogOpening {
             writer.noteWrite(upTo: segment.byteCount, marking: segment.end.lastIndex)
         }
         return (segment, file, writer, torn)
+    }
+
+    /// Whether the bad frame after the good ones of the last segment can't be a torn write. It was written over zeros.
+    /// - Parameter dirtyEnd: the position after the file's last nonzero byte.
+    func isDamage(
+        in file: any File, at position: UInt64, dirtyEnd: UInt64, size: UInt64
+    ) throws(SegmentedLogError) -> Bool {
+        // A store to a mapped file can end at any instruction. The kernel's copy goes by cache lines.
+        let holeBytes = options.reservesSegments ? 1 : 64
+        let head = try onDisk { () throws(FileIOError) in try file.read(count: FrameHeader.byteCount, at: position) }
+        guard case .frame(let header, let checksum) = FrameHeader.decode(head) else {
+            let mended = BadBytes.mend(header: head) { if case .frame = FrameHeader.decode($0) { true } else { false } }
+            guard let mended, case .frame(let header, _) = FrameHeader.decode(mended.bytes) else { return false }
+            // A marker at the very end holds no data, so its loss must not close the log.
+            if header.kind == .syncMarker, dirtyEnd <= position + UInt64(head.count) { return false }
+            let shift = Int(position % UInt64(BadBytes.sectorBytes))
+            return !BadBytes.gaps(in: head, shift: shift, holeBytes: holeBytes)[mended.offset]
+        }
+        guard UInt64(header.frameByteCount) <= size - position else { return false }
+        let frame = try onDisk { () throws(FileIOError) in try file.read(count: header.frameByteCount, at: position) }
+        guard frame.count == header.frameByteCount else { return false }
+        return BadBytes(frame, at: position, bodyStart: head.count, checksum: checksum)
+            .isDamageOverZeros(holeBytes: holeBytes)
     }
 
     /// Reserves the space after the frames again, as a copied file may have a hole there. Returns whether it did.

@@ -156,8 +156,9 @@ extension LogOpening {
         result.bytes += size
         result.entries += scan.segment.end.lastIndex - head.lastIndex
         let rest = try scan.remainder(of: file, end: size)
-        if rest.dirtyEnd != nil {
-            let isTorn = isLast && rest.proof == nil
+        if let dirtyEnd = rest.dirtyEnd {
+            var isTorn = isLast && rest.proof == nil
+            if isTorn { isTorn = try !isDamage(in: file, at: end, dirtyEnd: dirtyEnd, size: size) }
             result.findings.append(
                 .init(
                     severity: isTorn ? .tornTail : .corruption, path: path, offset: end,
