@@ -14,7 +14,7 @@ import Testing
     private static let path = "data/node/journal"
 
     /// A data folder with logs, their models, and a journal whose background work waits until the test runs it.
-    private final class Folder {
+    final class Folder {
         final class Later: Sendable {
             let work = Mutex<[@Sendable () -> Void]>([])
         }
@@ -25,6 +25,7 @@ import Testing
         var logs: [SegmentedLog] = []
         var journal: LogJournal!
         private var later = Later()
+        private var timers = Later()
 
         init(seed: UInt64, logs count: Int) throws {
             disk = SimulatedFileSystem(seed: seed)
@@ -41,9 +42,10 @@ import Testing
             throws
         {
             try LogJournal.settle(directory: "data", fileSystem: disk)
-            later = Later()
+            (later, timers) = (Later(), Later())
             var options = LogJournal.Options()
             (options.fileBytes, options.pause) = (fileBytes, { _ in pause() })
+            options.schedule = { [timers] _, body in timers.work.withLock { $0.append(body) } }
             journal = LogJournal(
                 directory: "data", id: random.next(), fileSystem: disk, options: options, isAllowed: { isAllowed },
                 background: { [later] work in later.work.withLock { $0.append(work) } })
@@ -60,6 +62,14 @@ import Testing
 
         func runBackground() {
             while let work = later.work.withLock({ $0.popLast() }) { work() }
+        }
+
+        /// Returns how many timers were running.
+        @discardableResult
+        func fireTimers() -> Int {
+            let due = timers.work.withLock { exchange(&$0, with: []) }
+            for body in due { body() }
+            return due.count
         }
 
         @discardableResult
@@ -116,6 +126,7 @@ import Testing
         try folder.start()
         for _ in 0..<6 {
             for _ in 0..<folder.random.below(70) {
+                if folder.random.chance(15, in: 100) { folder.fireTimers() }
                 if folder.random.chance(15, in: 100) { folder.runBackground() }
                 if folder.random.chance(30, in: 100) { try folder.change(folder.random.below(6)) }
                 let appends = folder.append(to: folder.logs.indices.filter { _ in folder.random.chance(50, in: 100) })
@@ -259,7 +270,7 @@ import Testing
         for log in idle.logs { try log.markEnd() }
         idle.runBackground()
         #expect(idle.journal.statistics.checkpoints == 1)
-        try LogJournal.discard(directory: "data", fileSystem: idle.disk)
+        try JournalPaths(directory: "data").remove(idle.disk)
         try closed.journal.close()
         #expect(try closed.disk.list("data/node") == ["raft"] && closed.disk.list("data/node/raft").isEmpty)
         #expect(closed.append().allSatisfy { !$0.isJournaled && $0.failure == nil })

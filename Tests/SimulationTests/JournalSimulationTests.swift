@@ -1,6 +1,8 @@
 // Whole nodes whose partitions share the journal's syncs, while the power fails and journals get lost.
+import Broker
 import Cluster
 import FileIO
+import Records
 import SegmentedLog
 import SimulatedIO
 import StrataNode
@@ -18,8 +20,11 @@ import Testing
         let oracle = TopicOracle(partitions: 8)
         var world: SimulatedWorld { cluster.world }
 
-        init(seed: UInt64, size: Int = 3, featureLevel: UInt32 = FeatureLevel.supported) throws {
-            cluster = try SimulatedCluster(seed: seed, size: size, featureLevel: featureLevel)
+        init(
+            seed: UInt64, size: Int = 3, featureLevel: UInt32 = FeatureLevel.supported,
+            configure: @escaping (inout Node.Options) -> Void = { _ in }
+        ) throws {
+            cluster = try SimulatedCluster(seed: seed, size: size, featureLevel: featureLevel, configure: configure)
             world.run(for: 10 * second, until: { [cluster] in cluster.leader != nil })
             oracle.create(in: cluster)
             world.run(for: 3 * second)
@@ -30,6 +35,19 @@ import Testing
             for _ in 0..<count {
                 oracle.produce(in: cluster)
                 world.run(for: UInt64.random(in: 0...600_000, using: &world.random))
+            }
+        }
+
+        /// Each node gets a record for each partition. The oracle does not know them.
+        func produceToAllPartitions(_ value: String) {
+            var batch = RecordBatch()
+            batch.append(key: nil, value: Array(value.utf8), timestamp: 1)
+            for node in cluster.nodes.compactMap(\.node) {
+                for partition in 0..<8 as Range<UInt32> {
+                    node.broker.produce(
+                        topic: TopicOracle.topic, partition: partition, batch: batch.encoded(), acks: .quorum
+                    ) { _ in }
+                }
             }
         }
 
@@ -111,6 +129,65 @@ import Testing
         #expect(try JournalRepair.acceptLoss(in: "data", fileSystem: node.fileSystem) != nil)
         // The logs were idle, and so had all their entries.
         try run.check(2)
+    }
+
+    /// The position of the newest batch in a crashed node's journal.
+    private func newestBatch(of node: SimulatedNode) throws -> UInt64 {
+        let bytes = try #require(try node.fileSystem.readFile(Self.path))
+        let starts = stride(from: 8192, to: bytes.count, by: 4096).filter { bytes[$0...].starts(with: "SLJ1".utf8) }
+        func sequence(at start: Int) -> UInt64 {
+            bytes[start + 16..<start + 24].reversed().reduce(0) { $0 << 8 | UInt64($1) }
+        }
+        return UInt64(try #require(starts.max { sequence(at: $0) < sequence(at: $1) }))
+    }
+
+    /// Only the journal has the last records: its background work has had too little time for a checkpoint.
+    @Test func aZeroedEndIsFoundWithinASecond() throws {
+        let run = try Run(seed: 2, size: 1) { $0.journal?.fileBytes = 8 << 20 }
+        let node = run.cluster.nodes[0]
+        run.world.run(for: Self.second * 9 / 10)
+        node.crash()
+        try node.fileSystem.open(Self.path, .readWrite)
+            .write(bytes: Array(repeating: 0, count: 4096), at: try newestBatch(of: node))
+        let error = #expect(throws: NodeError.self) { try node.start() }
+        #expect(error?.description.contains("were recorded as durable") == true)
+    }
+
+    /// Each journal loses its newest batch, which holds only records that came after those of the oracle.
+    @Test(arguments: 0..<3 as Range<UInt64>, [1, 3])
+    func ifAllJournalsAreDamagedTheAdviceBringsTheRecordsBack(seed: UInt64, size: Int) throws {
+        let run = try Run(seed: seed, size: size) { $0.journal?.fileBytes = 8 << 20 }
+        for round in 0..<5 {
+            run.world.run(for: 30_000_000)
+            run.produceToAllPartitions("later-\(round)")
+        }
+        run.world.run(for: 30_000_000)
+        for node in run.cluster.nodes { node.crash() }
+        for node in run.cluster.nodes {
+            #expect(try !LogJournal.unsettledFiles(directory: "data", fileSystem: node.fileSystem).isEmpty)
+            try node.fileSystem.damage(Self.path, at: try newestBatch(of: node) + 60, mask: 1)
+        }
+        let first = run.cluster.nodes[0]
+        guard size > 1 else {
+            let error = #expect(throws: NodeError.self) { try first.start() }
+            #expect(error?.description.contains("Server storage repair --accept-loss journal --data data") == true)
+            #expect(try JournalRepair.acceptLoss(in: "data", fileSystem: first.fileSystem) != nil)
+            return try run.check(seed)
+        }
+        try run.cluster.heal()
+        run.world.run(for: 5 * Self.second)
+        for node in run.cluster.nodes {
+            #expect(node.reports.texts(of: .damagedReplica).contains { $0.hasSuffix("Server recover --data data") })
+            #expect(try node.fileSystem.exists(Self.path + ".damaged"))
+        }
+        #expect(run.cluster.leader == nil)
+        for node in run.cluster.nodes { node.stop() }
+        let successor = try SimulatedCluster(seed: seed + 1_000, size: 1)
+        successor.nodes[0].crash()
+        try successor.nodes[0].takeOver(from: first)
+        try successor.nodes[0].start()
+        successor.world.run(for: 10 * Self.second)
+        try run.oracle.check(successor, seed: seed)
     }
 
     @Test func aStoppedNodeAndAnOlderClusterHaveNoJournal() throws {

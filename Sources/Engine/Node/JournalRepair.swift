@@ -10,9 +10,12 @@ package enum JournalRepair {
     package static let name: String = "journal"
 
     /// Replays and removes the journal, if there is one. A tool must call this before it changes a log.
+    /// - Parameter reportTorn: gets a message if the last batch is dropped as a torn write.
     /// - Throws: ``NodeError/refused(replica:why:)`` if the journal is missing or damaged.
-    package static func settle(_ directory: String, fileSystem: any FileSystem) throws(NodeError) {
-        guard let damage = try damage(settling: directory, fileSystem) else { return }
+    package static func settle(
+        _ directory: String, fileSystem: any FileSystem, reportTorn: (String) -> Void = { _ in }
+    ) throws(NodeError) {
+        guard let damage = try damage(settling: directory, fileSystem, reportTorn) else { return }
         throw .refused(
             replica: "this node",
             why:
@@ -20,25 +23,29 @@ package enum JournalRepair {
                 + "with: Server storage repair --accept-loss \(name) --data \(directory.shellWord)")
     }
 
-    /// Replays the journal, or gives it up if it is missing or damaged. Each replica that has peers then has no vote
-    /// until it has caught up, and the others continue with what they have.
+    /// Replays the journal, or what is left of it if it is damaged. Each replica that has peers then has no vote until
+    /// it has caught up, and the others continue with what they have.
     /// - Returns: the damage, if there was any.
-    package static func acceptLoss(in directory: String, fileSystem: any FileSystem) throws(NodeError) -> String? {
-        guard let damage = try damage(settling: directory, fileSystem) else { return nil }
+    package static func acceptLoss(
+        in directory: String, fileSystem: any FileSystem, reportTorn: (String) -> Void = { _ in }
+    ) throws(NodeError) -> String? {
+        guard let damage = try damage(settling: directory, fileSystem, reportTorn) else { return nil }
         let raft = directory + "/node/raft"
         let names = try onDisk { () throws(FileIOError) in try fileSystem.list(raft) }
         do throws(SegmentedLogError) {
             for name in names where name.hasSuffix(".state") { try noteLostWrites("\(raft)/\(name)", fileSystem) }
-            try LogJournal.discard(directory: directory, fileSystem: fileSystem)
+            try LogJournal.salvage(directory: directory, fileSystem: fileSystem, reportTorn: reportTorn)
         } catch {
             throw .log(error)
         }
         return damage
     }
 
-    private static func damage(settling directory: String, _ fileSystem: any FileSystem) throws(NodeError) -> String? {
+    private static func damage(
+        settling directory: String, _ fileSystem: any FileSystem, _ reportTorn: (String) -> Void
+    ) throws(NodeError) -> String? {
         do throws(SegmentedLogError) {
-            try LogJournal.settle(directory: directory, fileSystem: fileSystem)
+            try LogJournal.settle(directory: directory, fileSystem: fileSystem, reportTorn: reportTorn)
             return nil
         } catch {
             guard error.isDamage else { throw .log(error) }
@@ -62,15 +69,27 @@ extension Node {
         _ options: Options, hasPeers: Bool, _ fileSystem: any FileSystem, _ inbox: HostInbox,
         on threads: any BlockingExecutor
     ) throws(NodeError) -> LogJournal? {
+        let directory = options.directory
+        func report(torn: String) { inbox.diagnostics.report(.tornTail, torn) }
         if !hasPeers {
-            try JournalRepair.settle(options.directory, fileSystem: fileSystem)
-        } else if let damage = try JournalRepair.acceptLoss(in: options.directory, fileSystem: fileSystem) {
-            inbox.diagnostics.report(.damagedReplica, "\(damage); any log of this node may lack its newest entries")
+            do throws(NodeError) {
+                try JournalRepair.settle(directory, fileSystem: fileSystem, reportTorn: report)
+            } catch {
+                let advice = Advice(replica: JournalRepair.name, remedy: .acceptLoss)
+                if case .refused = error { inbox.diagnostics.note(advice) }
+                throw error
+            }
+        } else if let damage = try JournalRepair.acceptLoss(in: directory, fileSystem: fileSystem, reportTorn: report) {
+            inbox.diagnostics.report(
+                .damagedReplica,
+                "\(damage); any log of this node may lack its newest entries, so it has no vote until it has caught "
+                    + "up; if most nodes report this, none becomes the leader: then restore a backup, or stop all "
+                    + "nodes and make one of them a new cluster with: Server recover --data \(directory.shellWord)")
         }
-        return options.journal.map { journal in
-            LogJournal(
-                directory: options.directory, id: SeededRandom.mix(options.seed), fileSystem: fileSystem,
-                options: journal, isAllowed: { inbox.allows(FeatureLevel.journal) }, background: { threads.run($0) })
-        }
+        guard var journal = options.journal else { return nil }
+        journal.schedule = { delay, body in inbox.post(.run { $0.after(delay, body) }, lane: .control) }
+        return LogJournal(
+            directory: directory, id: SeededRandom.mix(options.seed), fileSystem: fileSystem, options: journal,
+            isAllowed: { inbox.allows(FeatureLevel.journal) }, background: { threads.run($0) })
     }
 }

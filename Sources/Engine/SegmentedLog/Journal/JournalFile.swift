@@ -11,6 +11,7 @@ struct JournalPaths: Sendable {
 
     var journal: String { root + "node/journal" }
     var unfinished: String { journal + ".new" }
+    var damaged: String { journal + ".damaged" }
     var evidence: String { root + "node/raft/journal" }
 
     /// Removes the journal; durable on return. The logs must not need it. May be repeated.
@@ -19,6 +20,15 @@ struct JournalPaths: Sendable {
             try fileSystem.remove(path)
             try fileSystem.syncDirectory(fileSystem.directory(of: path))
         }
+    }
+
+    /// Like ``remove(_:)``, but keeps the file in the place of the last damaged one.
+    func setAside(_ fileSystem: any FileSystem) throws(FileIOError) {
+        if try fileSystem.exists(journal) {
+            try fileSystem.rename(journal, to: damaged)
+            try fileSystem.syncDirectory(fileSystem.directory(of: damaged))
+        }
+        try remove(fileSystem)
     }
 }
 
@@ -39,7 +49,7 @@ struct JournalFile: Sendable {
         _ = try fileSystem.open(paths.unfinished, .create)
         let new = JournalFile(try Self.open(paths.unfinished, fileSystem), id: id, byteCount: byteCount)
         try new.fill(pause)
-        try new.storeCheckpoint(1)
+        try new.store(JournalFront())
         try fileSystem.rename(paths.unfinished, to: paths.journal)
         try fileSystem.syncDirectory(fileSystem.directory(of: paths.journal))
         try fileSystem.open(paths.evidence, .create).sync()
@@ -71,18 +81,18 @@ struct JournalFile: Sendable {
         try file.sync()
     }
 
-    /// Voids the batches before `sequence`; durable on return.
+    /// Writes checkpoint blocks, one after the other; durable on return.
     ///
-    /// Both blocks are written, one after the other. So a torn write leaves the old one, and later damage to one block
-    /// can't bring void batches back.
-    func storeCheckpoint(_ sequence: UInt64) throws(FileIOError) {
+    /// A new checkpoint goes to both. So a torn write leaves the old one, and later damage to one block can't bring
+    /// void batches back.
+    func store(_ front: JournalFront, inBlocks blocks: ClosedRange<Int> = 0...1) throws(FileIOError) {
         let size = JournalHeader.blockBytes
         // Unsafe: as in `fill`.
         let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: size, alignment: size)
         defer { memory.deallocate() }
-        var block = JournalBatch(in: memory)
-        block.add(fileBytes: UInt64(byteCount))
-        let bytes = block.finish(id: id, sequence: sequence)
-        for position in [0, size] { try file.write(bytes, at: UInt64(position), durability: .power) }
+        front.encode(id: id, fileBytes: byteCount, to: memory)
+        for block in blocks {
+            try file.write(UnsafeRawBufferPointer(memory), at: UInt64(block * size), durability: .power)
+        }
     }
 }

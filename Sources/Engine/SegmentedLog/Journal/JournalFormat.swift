@@ -24,7 +24,7 @@ struct JournalHeader: Hashable {
     /// Batches count from 1. A checkpoint block names the first batch that the logs' files may lack.
     let sequence: UInt64
     let bodyBytes: Int
-    private let bodyChecksum: UInt32
+    let bodyChecksum: UInt32
 
     /// The size of header and body, rounded up to whole blocks.
     var paddedBytes: Int { Self.padded(Self.byteCount + bodyBytes) }
@@ -39,6 +39,19 @@ struct JournalHeader: Hashable {
         (version, id, sequence) = (bytes.number(at: 4), bytes.number(at: 8), bytes.number(at: 16))
         (bodyBytes, bodyChecksum) = (Int(bytes.number(at: 24) as UInt32), bytes.number(at: 28))
         guard sequence < Self.sequenceMax else { return nil }
+    }
+
+    init?(_ bytes: [UInt8]) {
+        // Unsafe: only numbers leave the closure.
+        guard let header = bytes.withUnsafeBytes({ JournalHeader($0) }) else { return nil }
+        self = header
+    }
+
+    /// Whether `bytes` begin with a header that is not intact, but still has the magic or the file's id.
+    static func isBroken(_ bytes: [UInt8], id: UInt64) -> Bool {
+        guard bytes.count >= byteCount, JournalHeader(bytes) == nil else { return false }
+        // Unsafe: as above.
+        return bytes.withUnsafeBytes { $0.number(at: 0) as UInt32 == magic || $0.number(at: 8) as UInt64 == id }
     }
 
     /// The body in `bytes`, which begin with this header; nil if it is cut short or altered.
@@ -59,6 +72,40 @@ struct JournalHeader: Hashable {
         memory.set(UInt32(bodyBytes), at: 24)
         memory.set(strata_crc32c(0, memory.baseAddress?.advanced(by: byteCount), bodyBytes), at: 28)
         memory.set(strata_crc32c(0, memory.baseAddress, 32), at: 32)
+    }
+}
+
+/// What a checkpoint block says about the ring. Each of its two parts is a header and one number.
+struct JournalFront: Sendable, Hashable {
+    /// The record of the end has a sector of its own. Versions up to 0.19.0 leave it blank, and don't read it.
+    static let endOffset: Int = BadBytes.sectorBytes
+    private static let numberBytes: Int = 8
+
+    /// The first batch that the logs' files may lack.
+    var checkpoint: UInt64 = 1
+    /// All batches before this one were durable.
+    var end: UInt64 = 1
+    /// No batch from this one on has released a log that was then changed.
+    var releasesEnd: UInt64 = 1
+
+    /// Fills a block.
+    func encode(id: UInt64, fileBytes: Int, to block: UnsafeMutableRawBufferPointer) {
+        block.initializeMemory(as: UInt8.self, repeating: 0)
+        for (offset, sequence, number) in [(0, checkpoint, UInt64(fileBytes)), (Self.endOffset, end, releasesEnd)] {
+            let part = UnsafeMutableRawBufferPointer(rebasing: block[offset...])
+            part.set(number, at: JournalHeader.byteCount)
+            JournalHeader.write(id: id, sequence: sequence, bodyBytes: Self.numberBytes, to: part)
+        }
+    }
+
+    /// One part of a block; nil unless it is intact.
+    static func part(of block: [UInt8], at offset: Int) -> (header: JournalHeader, number: UInt64)? {
+        // Unsafe: only numbers leave the closure.
+        block.dropFirst(offset).withUnsafeBytes { bytes in
+            guard let header = JournalHeader(bytes), header.bodyBytes == numberBytes, let body = header.body(in: bytes)
+            else { return nil }
+            return (header, body.number(at: 0))
+        }
     }
 }
 
@@ -116,7 +163,7 @@ struct JournalRecord {
     }
 }
 
-/// Encodes a batch or a checkpoint block in memory that the caller owns.
+/// Encodes a batch in memory that the caller owns.
 struct JournalBatch {
     /// Unsafe: the caller keeps it alive and to itself. It is aligned for direct I/O, and whole blocks long.
     private let memory: UnsafeMutableRawBufferPointer
@@ -146,12 +193,6 @@ struct JournalBatch {
             append(frames)
         }
         return true
-    }
-
-    /// The body of a checkpoint block.
-    mutating func add(fileBytes: UInt64) {
-        memory.set(fileBytes, at: end)
-        end += 8
     }
 
     /// Adds the header and the padding, and returns the bytes to write.

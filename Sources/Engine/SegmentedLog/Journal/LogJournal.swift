@@ -7,7 +7,7 @@ import Synchronization
 
 /// The journal of one data folder. Any thread may call it.
 ///
-/// Locks, in the order in which they may be taken: maintenance, a log's writer, writing, state.
+/// Locks, in the order in which they may be taken: maintenance, a log's writer, writing, stored, state.
 package final class LogJournal: Sendable {
     package struct Options: Sendable {
         /// A multiple of 4 KiB, at least 32 KiB. A checkpoint begins when half of it is used.
@@ -16,6 +16,8 @@ package final class LogJournal: Sendable {
         package var savingsBeforeCreation: Int = 64
         /// Sleeps for some nanoseconds. Background work calls it between steps, to leave the disk to the log writers.
         package var pause: @Sendable (UInt64) -> Void = { _ in }
+        /// Calls a short closure after some nanoseconds, on any thread. Without it, only checkpoints record the end.
+        package var schedule: @Sendable (UInt64, @escaping @Sendable () -> Void) -> Void = { _, _ in }
 
         package init() {}
     }
@@ -72,11 +74,24 @@ package final class LogJournal: Sendable {
         /// Grows whenever logs leave `current`. A log that was listed in this generation need not be looked up.
         var generation: UInt64 = 1
         var isCheckpointPlanned: Bool = false
+        /// Whether a timer runs that will have the end recorded.
+        var isEndPlanned: Bool = false
+        /// The batch after the last one that has released a log.
+        var releasesEnd: UInt64 = 1
         /// The first failed write or sync; final. The file then stays for the next start.
         var failure: FileIOError?
         var statistics: Statistics = Statistics()
     }
 
+    /// The newest content of the checkpoint blocks.
+    private struct Stored: Sendable {
+        var front: JournalFront = JournalFront()
+        /// The block that gets the next record of the end. They take turns, so that a torn write leaves the last one.
+        var nextBlock: Int = 0
+    }
+
+    /// The end is recorded this many nanoseconds after a batch, which leaves half of a second for the write.
+    package static let endDelay: UInt64 = 500_000_000
     /// The largest append that counts as small. The journal takes those as long as it has free space.
     package static let appendBytesMax: Int = 64 * 1024
     /// Appends up to this size use the journal if they come together with others. A larger one syncs its own file,
@@ -108,10 +123,13 @@ package final class LogJournal: Sendable {
     private let writing: Mutex<WriteBuffers> = Mutex(WriteBuffers())
     /// Unsafe: aligned for direct I/O, used only under `writing`, and freed in `deinit`.
     private nonisolated(unsafe) let buffer: UnsafeMutableRawBufferPointer
+    /// Held while a checkpoint block is written.
+    private let stored: Mutex<Stored> = Mutex(Stored())
+    private let isEndDue: Atomic<Bool> = Atomic(false)
     private let state: Mutex<State>
     private let isOpen: Atomic<Bool> = Atomic(false)
 
-    /// Creates a journal that has no file yet. The folder must have none either: see ``settle(directory:fileSystem:)``.
+    /// Creates a journal that has no file yet. The folder must have none either: see `settle`.
     /// - Parameters:
     ///   - id: a random number.
     ///   - isAllowed: whether the file may be made.
@@ -269,12 +287,14 @@ package final class LogJournal: Sendable {
             try failingForGood { () throws(FileIOError) in
                 try file.write(listed.buffers, at: place, durability: .power)
             }
-            state.withLock { state in
+            let isEndPlanned = state.withLock { state in
                 assert(state.ring.head.sequence == ring.head.sequence, "two writes of the journal overlap")
                 state.ring.advance(by: bytes.count)
                 state.statistics.writes += 1
                 note(&state)
+                return exchange(&state.isEndPlanned, with: true)
             }
+            if !isEndPlanned { planEnd() }
             return true
         }
     }
@@ -314,11 +334,49 @@ package final class LogJournal: Sendable {
             } noting: { state in
                 for (folder, _) in named[..<count] { (state.current[folder], state.syncing[folder]) = (nil, nil) }
                 state.generation += 1
+                state.releasesEnd = state.ring.head.sequence
             }
+            // If this batch is lost, recovery must know that the older ones may be void.
+            if isWritten { try storeFront() }
             guard !isWritten || count < named.count else { return }
             try maintenance.withLock { (_) throws(FileIOError) in try checkpoint(isUrgent: true) }
         }
         planCheckpoint { $0.ring.usedShare >= Self.checkpointShares.lowerBound || Self.isIdle($0) }
+    }
+
+    // MARK: the record of the end
+
+    @inline(never) private func planEnd() {
+        options.schedule(Self.endDelay) { [self] in
+            state.withLock { $0.isEndPlanned = false }
+            // A checkpoint may keep the background thread for seconds, so it looks at this flag between its logs.
+            guard !isEndDue.exchange(true, ordering: .relaxed) else { return }
+            // The next append reports a failure.
+            background { [self] in try? storeEndIfDue() }
+        }
+    }
+
+    private func storeEndIfDue() throws(FileIOError) {
+        if isEndDue.exchange(false, ordering: .relaxed) { try storeFront() }
+    }
+
+    /// Records the ring's end, and voids the batches before `checkpoint` if there is one; durable on return.
+    /// - Complexity: two durable writes for a checkpoint. Otherwise one, or none if nothing is new.
+    private func storeFront(checkpoint: UInt64? = nil) throws(FileIOError) {
+        try stored.withLock { stored throws(FileIOError) in
+            try checkHealth()
+            let first = checkpoint ?? stored.front.checkpoint
+            let (journal, front) = state.withLock {
+                (
+                    $0.phase.file,
+                    JournalFront(checkpoint: first, end: $0.ring.head.sequence, releasesEnd: $0.releasesEnd)
+                )
+            }
+            guard let journal, front != stored.front else { return }
+            let blocks = checkpoint == nil ? stored.nextBlock...stored.nextBlock : 0...1
+            try failingForGood { () throws(FileIOError) in try journal.store(front, inBlocks: blocks) }
+            stored = Stored(front: front, nextBlock: 1 - blocks.upperBound)
+        }
     }
 
     // MARK: checkpoints
@@ -353,16 +411,16 @@ package final class LogJournal: Sendable {
             state.generation += 1
             return (state.phase.file, state.ring, state.syncing)
         }
-        guard let journal, !ring.isEmpty else { return }
+        guard journal != nil, !ring.isEmpty else { return }
         let unsynced = entries.sorted { $0.key < $1.key }.map(\.value).filter { $0.file != nil }
         for (number, entry) in unsynced.enumerated() {
             if !isUrgent, hasTime(progress: Double(number + 1) / Double(unsynced.count)) {
                 options.pause(Self.checkpointPause)
             }
             try sync(entry)
+            try storeEndIfDue()
         }
-        try checkHealth()
-        try failingForGood { () throws(FileIOError) in try journal.storeCheckpoint(ring.head.sequence) }
+        try storeFront(checkpoint: ring.head.sequence)
         state.withLock { state in
             state.ring.free(before: ring.head)
             state.syncing = [:]

@@ -186,13 +186,15 @@ struct StorageRepairCommand: ParsableCommand {
         do {
             let lock = try disk.lock(data + "/node")
             defer { lock.release() }
+            if !registry, acceptLoss != JournalRepair.name {
+                try JournalRepair.settle(data, fileSystem: disk) { StandardOutput.write($0) }
+            }
             if journal {
-                try JournalRepair.settle(data, fileSystem: disk)
                 StandardOutput.write("the logs now hold all writes of the journal")
             } else if acceptLoss == JournalRepair.name {
-                let damage = try JournalRepair.acceptLoss(in: data, fileSystem: disk)
+                let damage = try JournalRepair.acceptLoss(in: data, fileSystem: disk) { StandardOutput.write($0) }
                 StandardOutput.write(
-                    damage.map { "LOST: the entries that only the journal held (\($0)); start the node" }
+                    damage.map { "LOST: the entries that only the journal's lost part held (\($0)); start the node" }
                         ?? "the journal was intact, and nothing is lost")
             } else if let acceptLoss {
                 try accept(acceptLoss, data, disk)
