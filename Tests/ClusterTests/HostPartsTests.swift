@@ -21,8 +21,16 @@ import Testing
     @Test func whoeverStoodStillJudgesNobody() {
         var peers = PeerWatch()
         peers.hear(NodeID(1), now: 100)
-        peers.excuseAll(now: 5000)
+        peers.excuseAll(for: 4890, now: 5000)
         expectTrue(peers.drainSilent(now: 5050, limit: 100).isEmpty)
+    }
+
+    @Test func aSilenceGoesOnAfterAPause() {
+        var peers = PeerWatch()
+        peers.hear(NodeID(1), now: 100)
+        peers.excuseAll(for: 30, now: 190)
+        expectTrue(peers.drainSilent(now: 230, limit: 100).isEmpty && peers.lastAnswer(of: NodeID(1)) == 130)
+        expectTrue(peers.drainSilent(now: 231, limit: 100) == [NodeID(1)])
     }
 }
 
@@ -109,9 +117,35 @@ import Testing
     /// A pause of the process must not count as a stall of the disk.
     @Test func pausesDoNotCount() {
         var stalls = StallWatch()
-        stalls.notePause(until: 1000)
+        stalls.notePause(of: 995, until: 1000)
         expectTrue(!stalls.watchStorage(busySince: 10, now: 1100, limit: 100))
         expectTrue(stalls.watchStorage(busySince: 10, now: 1101, limit: 100))
+    }
+
+    /// Regression: each pause restarted the timers, so a process that was held once a second never saw its disk hang.
+    @Test func theTimeBetweenPausesAddsUp() {
+        var stalls = StallWatch()
+        for round: UInt64 in 0...5 {
+            let now = 100 * round
+            if round > 0 { stalls.notePause(of: 70, until: now) }
+            _ = stalls.watchStorage(busySince: 0, now: now, limit: 100)
+            _ = stalls.watchMaintenance(stuckSince: 0, now: now, limit: 100)
+            stalls.watchCommits(waitingAt: 7, now: now, limit: 100)
+            let states = [stalls.isStorageStalled, stalls.isMaintenanceStalled, stalls.areCommitsStalled]
+            #expect(states == Array(repeating: round >= 4, count: 3), "round \(round)")
+        }
+    }
+
+    @Test func commitsThatAdvanceAreNotStalled() {
+        var stalls = StallWatch()
+        for index: UInt64 in 1...10 {
+            stalls.watchCommits(waitingAt: index, now: 90 * index, limit: 100)
+            expectTrue(!stalls.areCommitsStalled)
+        }
+        stalls.watchCommits(waitingAt: 10, now: 1001, limit: 100)
+        expectTrue(stalls.areCommitsStalled)
+        stalls.watchCommits(waitingAt: nil, now: 1002, limit: 100)
+        expectTrue(!stalls.areCommitsStalled)
     }
 }
 

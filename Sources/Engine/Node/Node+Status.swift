@@ -68,6 +68,9 @@ public final class NodeStatusReader: NodeStatusService {
     private func problem(of keys: GroupStatus) -> String? {
         if inbox.counters.lacksController.load(ordering: .relaxed) { return "the controller's leader can't be reached" }
         if inbox.counters.isUnheard.load(ordering: .relaxed) { return "this node's messages don't reach the leader" }
+        if inbox.counters.areCommitsStalled.load(ordering: .relaxed) {
+            return "the leader of the key-value store can't commit: no majority of the replicas stores its entries"
+        }
         // A leader with damage has found nobody to hand over to, and is the best that the cluster has.
         if keys.isDamaged, keys.role != .leader { return "the key-value store is damaged, and waits to be rebuilt" }
         // A node with a full disk reports that in `disk`, and serves what it has.

@@ -245,6 +245,7 @@ extension ClusterHost {
         liveness.watchQuorum()
         liveness.watchController()
         liveness.watchLag()
+        liveness.watchCommits()
     }
 
     /// Lets this removed node stop once its forwarded writes are answered, or at `deadline`.

@@ -21,6 +21,8 @@ public final class HostCounters: Sendable {
     package let isStorageStuck: Atomic<Bool> = Atomic(false)
     /// True while the leader of the keys receives no messages from this node, although its own messages arrive here.
     package let isUnheard: Atomic<Bool> = Atomic(false)
+    /// True while the leader of the keys, this node or another, has been unable to commit for seconds.
+    package let areCommitsStalled: Atomic<Bool> = Atomic(false)
     /// The longest time for which a replica with a store has known of a committed entry without applying it.
     package let applyLagMilliseconds: Atomic<UInt64> = Atomic(0)
     /// The largest proven difference between this node's Unix time and that of a live peer.

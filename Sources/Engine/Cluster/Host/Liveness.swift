@@ -52,7 +52,7 @@ final class Liveness: HostPart {
         node == member.id || isAlive(node) && !peers.lowOnSpace.contains(node) && !peers.lags(node)
     }
 
-    /// The last contact with a peer; 0 if there was none since this process last paused, which resets all contacts.
+    /// The last contact with a peer; 0 if there was none since this process last paused.
     func provenContact(with peer: NodeID?) -> UInt64 {
         guard let peer, !peers.isInDoubt(peer, now: now) else { return 0 }
         return peers.lastContact(of: peer).flatMap { $0 > stalls.pauseEnd ? $0 : nil } ?? 0
@@ -117,7 +117,9 @@ final class Liveness: HostPart {
     func sendEcho(to peer: NodeID, answering time: UInt64? = nil, isFarewell: Bool = false) {
         let echo = Echo(
             time: time ?? now, isAnswer: time != nil, isDiskLow: context.isDiskLow, isFarewell: isFarewell,
-            lacksController: lacksController, lags: lags, wallTime: UInt64(clamping: settings.wallClock()))
+            lacksController: lacksController, lags: lags,
+            storesNoKeys: groups[.keyValue] == nil || isStorageStuck, commitsNoKeys: stalls.areCommitsStalled,
+            wallTime: UInt64(clamping: settings.wallClock()))
         outbox.add(echo, from: member.id, to: peer)
     }
 
@@ -161,16 +163,16 @@ final class Liveness: HostPart {
     // MARK: this node
 
     /// Handles a pause of this process (SIGSTOP, a starved machine). After a pause the node must not use an old lease,
-    /// campaign, or consider its peers silent.
+    /// campaign, or count the pause as its peers' silence.
     func notePause(of nanoseconds: UInt64) {
         HostCounters.add(to: context.counters.pauses)
         let milliseconds = nanoseconds / 1_000_000
         context.diagnostics.report(
             .processPaused,
             "this process did not run for \(milliseconds) ms: it was suspended, or its machine is overloaded")
-        stalls.notePause(until: now)
+        stalls.notePause(of: nanoseconds, until: now)
         for group in groups.all { group.pause() }
-        peers.excuseAll(now: now)
+        peers.excuseAll(for: nanoseconds, now: now)
         for peer in peers.known { roundTrips.voidAnswers(of: peer, now: now) }
         guard nanoseconds >= Self.longPauseTicks * settings.tickInterval else { return }
         // A leader may have stopped meanwhile, and the news may still be in a socket.
@@ -212,14 +214,41 @@ final class Liveness: HostPart {
         return now - answered > max(ApplyLag.unfitToServe, 4 * lossTime) + RoundTrips.idleEchoInterval
     }
 
+    /// Finds out whether the leader of the keys can commit. Raft's own check is content with answers to heartbeats,
+    /// which a follower also gives while it is rebuilt or drops entries.
+    func watchCommits() {
+        let (keys, limit) = (groups[.keyValue], max(ApplyLag.unfitToServe, 4 * lossTime))
+        // A leader that loses its term and wins the next has made no progress, so an election keeps the timer running.
+        if let keys, keys.core.leader == nil { return }
+        let waiting = keys.flatMap { $0.core.role == .leader && !isReadyToCommit($0) ? $0.core.commitIndex : nil }
+        stalls.watchCommits(waitingAt: waiting, now: now, limit: limit)
+        let isStalled = stalls.areCommitsStalled || keys?.core.leader.map(peers.commitsNoKeys) == true
+        context.counters.areCommitsStalled.store(isStalled, ordering: .relaxed)
+    }
+
+    /// Whether a leader's whole log is committed, and a majority still has it and would store another entry.
+    private func isReadyToCommit(_ keys: Group) -> Bool {
+        let (last, configuration) = (keys.core.lastIndex, keys.core.configuration)
+        func hasMajority(of voters: [NodeID]) -> Bool {
+            let ready = voters.count { voter in
+                voter == member.id || peers.storesKeys(voter) && keys.ask { $0.matchIndex(of: voter) } == last
+            }
+            return voters.isEmpty || ready > voters.count / 2
+        }
+        return keys.core.commitIndex == last && hasMajority(of: configuration.voters)
+            && hasMajority(of: configuration.outgoing)
+    }
+
+    private var isStorageStuck: Bool {
+        stalls.isStorageStalled && stalls.storageBusyNanoseconds > ApplyLag.unfitToServe
+    }
+
     /// While the disk or the store's maintenance is stalled, resigns leaderships and prevents campaigns, except as a
     /// sole voter. Called on every tick.
     func watchStorage() {
         let busySince = environment.storageBusySince()
         let isStorageNew = stalls.watchStorage(busySince: busySince, now: now, limit: settings.storageStallLimit.value)
-        context.counters.isStorageStuck.store(
-            stalls.isStorageStalled && stalls.hasLasted(since: busySince, now: now, ApplyLag.unfitToServe),
-            ordering: .relaxed)
+        context.counters.isStorageStuck.store(isStorageStuck, ordering: .relaxed)
         if isStorageNew {
             HostCounters.add(to: context.counters.storageStalls)
             let limit = settings.storageStallLimit.value / 1_000_000

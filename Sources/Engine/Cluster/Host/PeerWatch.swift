@@ -5,7 +5,7 @@ import Raft
 struct PeerWatch {
     private struct Peer {
         var id: NodeID
-        /// The time of the peer's last message or of the end of this process's last pause, on the host's clock.
+        /// The time of the peer's last message, on the host's clock, plus this process's pauses since then.
         var lastContact: UInt64
         /// Whether the groups have been told that the peer is lost.
         var isLost = false
@@ -13,6 +13,8 @@ struct PeerWatch {
         var passedOverUntil: UInt64 = 0
         var lacksController: Bool = false
         var lags: Bool = false
+        var storesNoKeys: Bool = false
+        var commitsNoKeys: Bool = false
         /// When the peer last answered an echo, which proves that this node's messages reach it. Before its first
         /// answer, this is the time of the first contact.
         var lastAnswer: UInt64
@@ -50,10 +52,16 @@ struct PeerWatch {
     mutating func note(_ echo: Echo, from id: NodeID, now: UInt64) {
         guard let position = peers.firstIndex(where: { $0.id == id }) else { return }
         (peers[position].lacksController, peers[position].lags) = (echo.lacksController, echo.lags)
+        (peers[position].storesNoKeys, peers[position].commitsNoKeys) = (echo.storesNoKeys, echo.commitsNoKeys)
         if echo.isAnswer { peers[position].lastAnswer = now }
     }
 
     func lags(_ id: NodeID) -> Bool { peers.contains { $0.id == id && $0.lags } }
+
+    /// Whether a peer is alive, and has not said that it can't store entries of the keys.
+    func storesKeys(_ id: NodeID) -> Bool { peers.contains { $0.id == id && !$0.isLost && !$0.storesNoKeys } }
+
+    func commitsNoKeys(_ id: NodeID) -> Bool { peers.contains { $0.id == id && $0.commitsNoKeys } }
 
     func lastAnswer(of id: NodeID) -> UInt64? { peers.first { $0.id == id }?.lastAnswer }
 
@@ -80,9 +88,13 @@ struct PeerWatch {
         if isDiskLow { lowOnSpace.insert(id) } else if !lowOnSpace.isEmpty { lowOnSpace.remove(id) }
     }
 
-    /// Resets all last contacts after a pause of this process, during which peers only seemed silent.
-    mutating func excuseAll(now: UInt64) {
-        for position in peers.indices { (peers[position].lastContact, peers[position].lastAnswer) = (now, now) }
+    /// Takes a pause of this process, during which peers only seemed silent, out of their silence. The silence before
+    /// the pause still counts.
+    mutating func excuseAll(for nanoseconds: UInt64, now: UInt64) {
+        for position in peers.indices {
+            peers[position].lastContact = min(peers[position].lastContact + nanoseconds, now)
+            peers[position].lastAnswer = min(peers[position].lastAnswer + nanoseconds, now)
+        }
     }
 
     /// Doubts that the peers still run, until each answers an echo or `duration` nanoseconds have passed.

@@ -35,6 +35,10 @@ struct Echo: Hashable {
     var lacksController: Bool = false
     /// The sender is behind with applying, or its disk hangs.
     var lags: Bool = false
+    /// The sender's replica of the keys does not run, or a write of its logs has been stuck for seconds.
+    var storesNoKeys: Bool = false
+    /// The sender leads the keys, and has been unable to commit for seconds.
+    var commitsNoKeys: Bool = false
     /// The sender's Unix time in milliseconds; 0 from an older version.
     var wallTime: UInt64 = 0
 }
@@ -206,6 +210,7 @@ enum PeerCodec {
         message.force = echo.isFarewell
         message.commit = echo.lacksController ? 1 : 0
         message.index = echo.lags ? 1 : 0
+        message.term = (echo.storesNoKeys ? 1 : 0) | (echo.commitsNoKeys ? 2 : 0)
         message.rejectHint = min(echo.wallTime, PeerCodecLimits.positionMax)
         encode(message, group: .echo, frames: nil, into: &writer)
     }
@@ -385,6 +390,7 @@ enum PeerCodec {
                 Echo(
                     time: message.context, isAnswer: kind == .heartbeatResponse, isDiskLow: message.reject,
                     isFarewell: message.force, lacksController: message.commit == 1, lags: message.index == 1,
+                    storesNoKeys: message.term & 1 != 0, commitsNoKeys: message.term & 2 != 0,
                     wallTime: message.rejectHint))
         }
         guard range.count > headBytes else { return .raft(group, message, nil) }
