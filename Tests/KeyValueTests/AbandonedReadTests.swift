@@ -29,7 +29,7 @@ private final class Outcome: Sendable {
         try replica.run((0..<3).map { .putting("large/\($0)", String(repeating: "v", count: 100_000)) })
         let service = ReplicatedKeyValue(
             inbox: HostInbox(wake: {}), store: replica.store, status: replica.machine.status, watches: nil,
-            blocking: Inline(), scanning: scans, wallClock: { 1_000_000 })
+            blocking: Inline(), scanning: scans, wallClock: AgreedClock(of: nil, wall: { 1_000_000 }))
         let outcomes = ["many", "many", "large", "few"].map { prefix in
             let outcome = Outcome()
             let request = KeyTransaction(then: [.range(RangeQuery(.prefix(prefix.asKey)))])
@@ -54,7 +54,7 @@ private final class Outcome: Sendable {
         }
         let service = ReplicatedKeyValue(
             inbox: HostInbox(wake: {}), store: replica.store, status: replica.machine.status, watches: nil,
-            blocking: Inline(), scanning: Inline(), wallClock: { 1_000_000 })
+            blocking: Inline(), scanning: Inline(), wallClock: AgreedClock(of: nil, wall: { 1_000_000 }))
         func read(_ range: KeyRange, abandonedAt check: Int) -> String {
             var query = RangeQuery(range)
             if counts { query.content = .count }

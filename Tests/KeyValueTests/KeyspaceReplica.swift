@@ -39,7 +39,8 @@ final class KeyspaceReplica {
     }
 
     private static func machine(_ store: any KeyValueStore, _ limits: ApplyLimits) throws -> KeyValueMachine {
-        let machine = try KeyValueMachine(store: store, clock: { 0 }, wallClock: { 77 }, seed: 1)
+        let machine = try KeyValueMachine(
+            store: store, clock: { 0 }, wallClock: AgreedClock(of: nil, wall: { 77 }), seed: 1)
         machine.limits = limits
         return machine
     }

@@ -40,7 +40,7 @@ extension ReplicatedBroker {
             let found = topics.record(topic)
             guard let settings = found?.settings, settings != record?.settings,
                 settings.compacts || settings.usesAppendTime || settings.codec != nil
-                    || settings.allowedTimes(at: wallClock) != nil
+                    || settings.allowedTimes(at: { wallClock.now() }) != nil
             else { return enqueue(checked, for: group, topic, partition, found) }
             // This is the host's thread, which must not read or compress records.
             let isTaken = blocking.offer { [self] in
@@ -59,7 +59,7 @@ extension ReplicatedBroker {
     ) -> CheckedBatch? {
         let arrival = acks == .none ? 0 : inbox.timer?.now() ?? 0
         let settings = topic?.settings ?? TopicSettings()
-        let time = settings.usesAppendTime ? wallClock() : nil
+        let time = settings.usesAppendTime ? wallClock.now() : nil
         do {
             let admitted = try admit(batch, to: settings)
             // A transaction must not commit a record that a new leader may lack, so its batches wait for a majority.
@@ -90,7 +90,8 @@ extension ReplicatedBroker {
             guard settings.compacts, let whole = try? BrokerLimits.admit(batch, bytesMax: bytesMax) else { throw error }
             throw RefusedRecords(keylessIn: whole)?.error ?? error
         }
-        if let times = settings.allowedTimes(at: wallClock), let refused = RefusedRecords(of: admitted, outside: times)
+        if let times = settings.allowedTimes(at: { wallClock.now() }),
+            let refused = RefusedRecords(of: admitted, outside: times)
         {
             throw refused.error
         }

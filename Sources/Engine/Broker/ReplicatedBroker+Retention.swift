@@ -8,10 +8,12 @@ extension ReplicatedBroker {
     /// it several times a second.
     /// - Parameters:
     ///   - now: nanoseconds of the clock that the broker was given.
-    ///   - time: milliseconds since 1970.
+    ///   - time: milliseconds since 1970 on this machine's clock. The majority's time is used if that differs.
     public func maintainLogs(now: UInt64, time: Int64) {
+        let reading = wallClock.read()
+        let time = time &+ reading.correction
         disk.poll(now: now)
-        retention.poll(now: now, time: time)
+        retention.poll(now: now, time: time, isAgreed: reading.standing == .agreed)
         cleaner.poll(now: now, time: time)
         intervalFlush.poll(now: now)
         transactionWatch.poll(now: now, time: time)

@@ -24,8 +24,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     let retention: Retention
     let cleaner: LogCleaner
     let intervalFlush: IntervalFlush
-    /// Milliseconds since 1970.
-    let wallClock: @Sendable () -> Int64
+    let wallClock: AgreedClock
     /// The monitor of this node's free disk space.
     public let disk: DiskWatermark
     let producerIDs: ProducerIDs
@@ -48,14 +47,14 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         self.init(
             inbox: inbox, topics: topics, controller: controller, statuses: statuses, clusterID: clusterID,
             members: members, member: member, disk: disk, blocking: blocking, cleaning: LogCleaner.Options(),
-            coordinators: nil, wallClock: WallClock.unixMilliseconds, clock: clock)
+            coordinators: nil, wallClock: AgreedClock(of: inbox, monotonic: clock), clock: clock)
     }
 
     package init(
         inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
         members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
         cleaning: LogCleaner.Options, coordinators: (any TransactionCoordinators)?,
-        defaultBatchBytes: Int = BrokerLimits.batchBytesMax, wallClock: @escaping @Sendable () -> Int64,
+        defaultBatchBytes: Int = BrokerLimits.batchBytesMax, wallClock: AgreedClock,
         clock: @escaping @Sendable () -> UInt64
     ) {
         (self.defaultBatchBytes, self.wallClock) = (defaultBatchBytes, wallClock)

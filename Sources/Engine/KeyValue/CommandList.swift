@@ -102,6 +102,8 @@ enum CommandList {
         var unixMilliseconds: Int64
         /// The marker of records, if the store begins to keep revisions with this list.
         var marker: UInt64
+        /// No majority has agreed on the time. It gives new deadlines, but no deadline passes by it.
+        var holdsExpiry: Bool = false
     }
 
     /// Occupies the position of a write batch's sequence, which is always 0 in the log.
@@ -159,7 +161,8 @@ enum CommandList {
         else { return nil }
         guard tag == .second else { return (count, Stamp(time: time)) }
         guard let now = reader.read(Int64.self), let marker = reader.read(UInt64.self) else { return nil }
-        return (count, Stamp(time: time, keyspace: KeyspaceStamp(unixMilliseconds: now, marker: marker)))
+        let keyspace = KeyspaceStamp(unixMilliseconds: now < 0 ? ~now : now, marker: marker, holdsExpiry: now < 0)
+        return (count, Stamp(time: time, keyspace: keyspace))
     }
 
     /// Appends a command's header, and returns the position at which the command begins. The length is filled in later.
@@ -281,7 +284,8 @@ enum CommandList {
         default: guard payload.count >= long else { return }
         }
         payload.store(littleEndian: time, at: timePosition)
-        payload.store(littleEndian: keyspace.unixMilliseconds, at: short)
+        let now = max(keyspace.unixMilliseconds, 0)
+        payload.store(littleEndian: keyspace.holdsExpiry ? ~now : now, at: short)
         payload.store(littleEndian: keyspace.marker, at: short + 8)
     }
 

@@ -248,15 +248,15 @@ struct CommandRun {
         _ body: (inout LiveKeys<CommandWriter>) throws(KeyspaceError) -> Void
     ) throws(KeyspaceError) {
         let writer = machine.writer
-        func run(now: Int64) throws(KeyspaceError) {
-            var live = LiveKeys(writer, writer: writer, now: now, countsValuesOnce: false)
+        func run(at time: KeyTime) throws(KeyspaceError) {
+            var live = LiveKeys(writer, writer: writer, time: time, countsValuesOnce: false)
             live.liftLimits()
             try body(&live)
         }
         guard try keys?.edit(run) == nil else { return }
         // Without a marker no value has a header.
         writer.begin(at: KeyspaceState(marker: 0, base: 0), now: .min, limits: machine.limits)
-        try run(now: .min)
+        try run(at: .unstamped)
         for change in writer.changes {
             if let value = change.record?.value {
                 rows.batch.putRow(key: change.key, value: value)

@@ -34,7 +34,7 @@ public final class KeyValueMachine: StateMachine {
     /// The last entry that `state` reflects. If the store's own index differs, a snapshot has replaced the store.
     private var applied: UInt64
     private var owedNanoseconds: UInt64 = 0
-    private let wallClock: @Sendable () -> Int64
+    private let wallClock: AgreedClock
     /// A random number that tells a value with a header from a plain one. It is used only if this node leads when the
     /// store begins to keep revisions.
     private let marker: UInt64
@@ -57,16 +57,16 @@ public final class KeyValueMachine: StateMachine {
     ) throws(StorageError) {
         try self.init(
             store: store, snapshots: snapshots, limits: limits, diagnostics: diagnostics, clock: clock,
-            wallClock: WallClock.unixMilliseconds, seed: UInt64.random(in: 0...UInt64.max))
+            wallClock: AgreedClock(of: nil), seed: UInt64.random(in: 0...UInt64.max))
     }
 
     /// - Parameters:
-    ///   - wallClock: Unix milliseconds, read only while this node leads.
+    ///   - wallClock: read only while this node leads.
     ///   - seed: gives the marker of records, so clients must not be able to guess it.
     package init(
         store: any KeyValueStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
         diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64,
-        wallClock: @escaping @Sendable () -> Int64, seed: UInt64, ringBytes: Int = WatchLimits.ringBytes,
+        wallClock: AgreedClock, seed: UInt64, ringBytes: Int = WatchLimits.ringBytes,
         memory: MemoryBudget = .unlimited
     ) throws(StorageError) {
         let sessions = try SessionTable(limits: limits, store: store)
@@ -162,9 +162,10 @@ public final class KeyValueMachine: StateMachine {
         guard CommandList.isList(payload) || known != nil && status.state?.hasHistory == true else { return }
         let time = status.clusterTime(term: term)
         guard known != nil || CommandList.usesKeyspace(payload) else { return CommandList.stamp(&payload, time: time) }
+        let (now, holds) = wallClock.stamp()
         CommandList.stamp(
             &payload, time: time,
-            keyspace: CommandList.KeyspaceStamp(unixMilliseconds: wallClock(), marker: known ?? marker))
+            keyspace: CommandList.KeyspaceStamp(unixMilliseconds: now, marker: known ?? marker, holdsExpiry: holds))
     }
 
     /// Adopts the state of the new store, and makes the next command list reload the sessions.

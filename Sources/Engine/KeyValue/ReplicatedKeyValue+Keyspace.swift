@@ -36,7 +36,7 @@ extension ReplicatedKeyValue {
 
     package func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
         (request.problem ?? engineRefusal(of: request)).map {
-            KeyspaceAnswer(revision: status.state?.revision ?? 0, now: wallClock(), outcome: .refused($0))
+            KeyspaceAnswer(revision: status.state?.revision ?? 0, now: wallClock.now(), outcome: .refused($0))
         }
     }
 
@@ -53,7 +53,7 @@ extension ReplicatedKeyValue {
         // The rows are read one by one. They are a consistent view if no entry was applied meanwhile.
         let sequence = store.lastSequence
         guard let keys = try? StoredKeyspace(rows: RowsInMemory(store: store)),
-            case .answered(let answer)? = try? evaluate(request, on: keys, now: wallClock()),
+            case .answered(let answer)? = try? evaluate(request, on: keys, now: wallClock.now()),
             store.lastSequence == sequence
         else { return nil }
         return answer
@@ -76,16 +76,20 @@ extension ReplicatedKeyValue {
         guard let store = readable else { return nil }
         let sequence = store.lastSequence
         guard let keys = try? StoredKeyspace(rows: RowsInMemory(store: store)) else { return nil }
-        return KeyDraft(on: keys, now: now ?? wallClock(), bytesMax: bytesMax) { store.lastSequence == sequence }
+        let time = wallClock.read()
+        return KeyDraft(
+            on: keys, now: now ?? time.milliseconds, holdsExpiry: time.standing == .disputed, bytesMax: bytesMax
+        ) { store.lastSequence == sequence }
     }
 
     package func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? {
         guard let store = readable,
             let keys = try? StoredKeyspace(rows: AbandonableRows(StoreRows(store), unless: isAbandoned))
         else { return nil }
+        let time = wallClock.read()
         return KeyDraft(
-            on: keys, now: now ?? wallClock(), bytesMax: KeyspaceLimits.requestBytesMax,
-            comparesNames: inbox.allows(FeatureLevel.nameComparisons)
+            on: keys, now: now ?? time.milliseconds, holdsExpiry: time.standing == .disputed,
+            bytesMax: KeyspaceLimits.requestBytesMax, comparesNames: inbox.allows(FeatureLevel.nameComparisons)
         ) { true }
     }
 
@@ -173,7 +177,7 @@ extension ReplicatedKeyValue {
                     return completion(.failure(.unavailable("this node's store is being replaced; try again")))
                 }
                 keys.counts = counts
-                let now = earlier?.now ?? wallClock()
+                let now = earlier?.now ?? wallClock.now()
                 let collects = isLong && request.needsOrder && attempts <= Self.deferralsMax
                 switch try evaluate(request, on: keys, now: now, collectsExpired: collects) {
                 case .answered(let answer): completion(.success(answer))

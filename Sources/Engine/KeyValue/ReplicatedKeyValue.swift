@@ -22,7 +22,7 @@ public final class ReplicatedKeyValue: KeyValueService {
     let counts: RangeCounts
     /// Whether a state machine keeps `status` up to date.
     private let followsMachine: Bool
-    let wallClock: @Sendable () -> Int64
+    let wallClock: AgreedClock
     package let watches: WatchHub?
     package let census: KeyCensus?
 
@@ -30,17 +30,16 @@ public final class ReplicatedKeyValue: KeyValueService {
     public convenience init(inbox: HostInbox, store: (any KeyValueStore)?, blocking: any BlockingExecutor) {
         self.init(
             inbox: inbox, store: store, status: nil, watches: nil, blocking: blocking, scanning: blocking,
-            wallClock: WallClock.unixMilliseconds)
+            wallClock: AgreedClock(of: inbox))
     }
 
     /// Creates the service of a node, which also serves keys with revisions.
     /// - Parameters:
     ///   - status: that of the store's state machine.
     ///   - scanning: runs reads that walk many keys, so that they don't delay those on `blocking`.
-    ///   - wallClock: Unix time in milliseconds.
     package init(
         inbox: HostInbox, store: (any KeyValueStore)?, status: KeyspaceStatus?, watches: WatchHub?,
-        blocking: any BlockingExecutor, scanning: any BlockingExecutor, wallClock: @escaping @Sendable () -> Int64
+        blocking: any BlockingExecutor, scanning: any BlockingExecutor, wallClock: AgreedClock
     ) {
         self.inbox = inbox
         counters = inbox.counters
@@ -49,7 +48,7 @@ public final class ReplicatedKeyValue: KeyValueService {
         self.status = status ?? KeyspaceStatus(clock: { 0 })
         followsMachine = status != nil
         self.watches = watches
-        census = store.map { KeyCensus(of: $0, on: scanning, wallClock: wallClock) }
+        census = store.map { KeyCensus(of: $0, on: scanning, wallClock: wallClock.now) }
         counts = RangeCounts(following: watches?.ring)
         self.blocking = blocking
         self.scanning = scanning
@@ -274,11 +273,11 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         }
     }
 
-    /// Where the user's bytes begin in a value that was just read; nil if it is past its deadline by this node's clock.
+    /// Where the user's bytes begin in a value that was just read; nil if it is past its deadline by this node's time.
     private func valueStart(in stored: UnsafeRawBufferPointer) -> Int? {
         // The marker is known before the first header can be read, so it must be loaded after the value.
         guard let marker = status.marker, let found = ValueHeader.parse(stored, marker: marker) else { return 0 }
-        if let deadline = found.header.deadline, wallClock() > deadline { return nil }
+        if let deadline = found.header.deadline, wallClock.now() > deadline { return nil }
         return found.valueStart
     }
 }

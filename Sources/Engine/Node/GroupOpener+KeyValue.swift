@@ -55,7 +55,8 @@ extension GroupOpener {
         }
         let service = ReplicatedKeyValue(
             inbox: host.inbox, store: started?.store, status: started?.machine.status, watches: watches,
-            blocking: blocking, scanning: options.scanning ?? blocking, wallClock: options.wallClock)
+            blocking: blocking, scanning: options.scanning ?? blocking,
+            wallClock: AgreedClock(of: host.inbox, wall: options.wallClock, monotonic: clock))
         guard let started, let watches else { return (service, nil) }
         let keeper = KeyValueKeeper(
             opener: self, files: files, place: place, store: started.store, machine: started.machine, watches: watches,
@@ -111,6 +112,7 @@ extension GroupOpener {
     ) throws(StorageError) -> KeyValueMachine {
         try KeyValueMachine(
             store: store, snapshots: snapshots, limits: options.sessions, diagnostics: diagnostics, clock: clock,
-            wallClock: options.wallClock, seed: options.seed, memory: host.inbox.memory)
+            wallClock: AgreedClock(of: host.inbox, wall: options.wallClock, monotonic: clock), seed: options.seed,
+            memory: host.inbox.memory)
     }
 }

@@ -46,7 +46,7 @@ public final class Node {
         public var seed: UInt64
         /// Whether the cluster shall keep old revisions of keys while this node leads; nil leaves it as it is.
         package var history: Bool?
-        /// Unix time in milliseconds, for the deadlines of keys and the append times of records.
+        /// The machine's Unix time in milliseconds. Only an ``AgreedClock`` reads it.
         package var wallClock: @Sendable () -> Int64 = WallClock.unixMilliseconds
         /// Where reads run that walk many keys; nil: with all other reads.
         package var scanning: (any BlockingExecutor)?
@@ -63,9 +63,9 @@ public final class Node {
         package var coordinators: CoordinatorSettings = CoordinatorSettings()
         /// The disk's reserve when the node started.
         var reserveBytes: UInt64 = DiskSpace.reserveBytesMax
-        var hostSettings: ClusterHost.Settings {
+        func hostSettings(with clock: AgreedClock) -> ClusterHost.Settings {
             var settings = settings
-            settings.wallClock = wallClock
+            settings.clock = clock
             return settings
         }
 
@@ -114,11 +114,11 @@ public final class Node {
     ) throws(NodeError) {
         try GroupOpener.prepare(options.directory, fileSystem)
         let (options, opening) = (options.fitted(to: fileSystem, budget: inbox.diskBudget), opening ?? blocking)
-        let budget = GroupBudget(groupsMax: options.partitionsMax)
-        let (statuses, topics) = (StatusTable(), TopicTable())
+        let (statuses, topics, budget) = (StatusTable(), TopicTable(), GroupBudget(groupsMax: options.partitionsMax))
+        let time = AgreedClock(of: inbox, wall: options.wallClock, monotonic: clock)
         let host = ClusterHost(
             member: member, members: MembershipTable(cluster.membership, own: member), founders: cluster.founders,
-            settings: options.hostSettings, seed: options.seed, inbox: inbox, environment: environment
+            settings: options.hostSettings(with: time), seed: options.seed, inbox: inbox, environment: environment
         ) { group, status in
             statuses.set(status, of: group)
         }
@@ -134,7 +134,7 @@ public final class Node {
         let routes = TransactionRoutes(
             directory: GroupTopics(
                 node: member.id, inbox: inbox, topics: topics, statuses: statuses, members: host.members),
-            wallClock: options.wallClock)
+            wallClock: time.now)
         let consumerGroups = ReplicatedGroups(
             inbox: inbox, statuses: statuses, directory: routes.directory, participants: routes,
             settings: options.coordinators, blocking: blocking, clock: clock)
@@ -171,7 +171,7 @@ public final class Node {
                 (keyValue.store?.memory.unwrittenBytes ?? 0) + consumerGroups.unwrittenBytes
             },
             blocking: blocking, cleaning: options.cleaning, coordinators: routes, defaultBatchBytes: options.batchBytes,
-            wallClock: options.wallClock, clock: clock)
+            wallClock: time, clock: clock)
         administration = ReplicatedAdministration(
             inbox: inbox, statuses: statuses, members: host.members, topics: topics, clusterID: cluster.id)
     }

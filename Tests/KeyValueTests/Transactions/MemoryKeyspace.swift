@@ -28,7 +28,7 @@ final class MemoryKeyspace: KeyspaceWriter {
         let before = (records, deletions)
         hasWritten = false
         do {
-            let outcome = try transaction.apply(to: self, now: now)
+            let outcome = try transaction.apply(to: self, time: KeyTime(now))
             if hasWritten { states.append(records) }
             return outcome
         } catch {

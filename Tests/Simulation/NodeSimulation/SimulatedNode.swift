@@ -326,7 +326,8 @@ final class SimulatedNode: HostEnvironment {
             node.topics.expireWaiting(now: cluster.world.now)
             node.broker.expireWaiting(now: cluster.world.now)
             if cluster.memoryBytes < .max { node.census.take() }
-            node.broker.maintainLogs(now: cluster.world.now * cluster.maintenanceSpeed, time: cluster.date)
+            let date = cluster.date + wallClock.offsetMilliseconds.load(ordering: .relaxed)
+            node.broker.maintainLogs(now: cluster.world.now * cluster.maintenanceSpeed, time: date)
             if !holdsTasks { runTasks() }
         }
         while !unread.isEmpty, !inbox.isBacklogged { inbox.post(unread.removeFirst(), lane: .bulk) }

@@ -48,7 +48,10 @@ public final class Retention: Sendable {
     /// - Parameters:
     ///   - now: monotonic nanoseconds.
     ///   - time: milliseconds since 1970.
-    public func poll(now: UInt64, time: Int64) {
+    public func poll(now: UInt64, time: Int64) { poll(now: now, time: time, isAgreed: true) }
+
+    /// - Parameter isAgreed: whether a majority has this time. If not, only the limits of size apply.
+    func poll(now: UInt64, time: Int64, isAgreed: Bool) {
         let isDue = state.withLock { state in
             guard now >= state.nextCheck else { return false }
             state.nextCheck = now + Self.interval
@@ -56,13 +59,13 @@ public final class Retention: Sendable {
         }
         guard isDue, !isChecking.exchange(true, ordering: .acquiringAndReleasing) else { return }
         let isTaken = blocking.offer { [self] in
-            checkPartitions(now: now, time: time)
+            checkPartitions(now: now, time: time, isAgreed: isAgreed)
             isChecking.store(false, ordering: .releasing)
         }
         if !isTaken { isChecking.store(false, ordering: .releasing) }
     }
 
-    private func checkPartitions(now: UInt64, time: Int64) {
+    private func checkPartitions(now: UInt64, time: Int64, isAgreed: Bool) {
         let known = state.withLock { $0.times }
         var held: [GroupID: KnownTimes] = [:]
         for partition in topics.partitions {
@@ -77,9 +80,14 @@ public final class Retention: Sendable {
             let status = statuses.status(of: partition.group)
             let leads = status?.role == .leader && partition.appliedTerm == status?.term
             if leads, topic.settings.deletes {
-                removeRecords(of: partition, topic.settingsInForce, &times.ages, time: time)
+                var policy = RetentionPolicy(topic.settingsInForce)
+                if !isAgreed { policy.milliseconds = nil }
+                removeRecords(of: partition, policy, &times.ages, time: time)
             }
-            if topic.settings.compacts { clean(partition, leads: leads, topic.settings, &times.planner, time: time) }
+            // A round stores its time, and removes records and tombstones by it.
+            if topic.settings.compacts, isAgreed {
+                clean(partition, leads: leads, topic.settings, &times.planner, time: time)
+            }
             // A backup may have kept the log when the cleaner was done with it.
             if segments.count > 1, segments[0].endOffset <= partition.baseEnd { resumeTrimming(of: partition.group) }
             closeSegment(of: partition, segments, topic.settingsInForce, &times, time: time)
@@ -93,9 +101,8 @@ public final class Retention: Sendable {
 
     /// Proposes to remove the records beyond the retention limits, of a partition that this node leads.
     private func removeRecords(
-        of partition: Partition, _ settings: TopicSettings, _ ages: inout SegmentAges, time: Int64
+        of partition: Partition, _ policy: RetentionPolicy, _ ages: inout SegmentAges, time: Int64
     ) {
-        let policy = RetentionPolicy(settings)
         let (start, end) = (partition.logStartOffset, partition.highWatermark)
         let (segments, baseEnd) = (partition.extents, partition.baseEnd)
         let expired = Self.expiredEnd(ofBase: partition, policy, time: time)

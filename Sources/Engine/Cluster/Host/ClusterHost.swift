@@ -34,8 +34,8 @@ public final class ClusterHost: HostPart {
         public var snapshots = SnapshotSettings()
         /// How far this node lets the cluster's feature level rise.
         public var featureLevel = FeatureLevel.supported
-        /// Unix time in milliseconds. The host only compares it with that of its peers.
-        package var wallClock: @Sendable () -> Int64 = WallClock.unixMilliseconds
+        /// The node's Unix time, which the host compares with that of its peers; with nil it compares none.
+        package var clock: AgreedClock?
         /// Creates the default settings.
         public init() { raft.quiesceTicks = 100 }
     }

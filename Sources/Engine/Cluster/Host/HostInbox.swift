@@ -185,6 +185,7 @@ public final class HostInbox: Sendable {
     package let timer: (any WriteTimer)?
     package let memory: MemoryBudget
     let writeAccount: WriteAccount
+    let clockVerdict: PublishedVerdict = PublishedVerdict()
     let received: ReceivedBytes = ReceivedBytes()
     /// Whether so many received entries wait for the host or the disk that the transports must stop reading the bulk
     /// lanes. Leaders with as much memory as this node stay below this bound by themselves, unless the disk stalls.

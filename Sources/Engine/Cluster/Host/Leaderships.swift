@@ -32,7 +32,7 @@ final class Leaderships: HostPart {
     /// Lets the preferred leader of a newly opened partition campaign first.
     func beginElection(of id: GroupID) {
         guard let group = groups[id], group.core.leader == nil, let preferred = group.members.assigned?.preferredLeader,
-            !context.lowMembers.contains(preferred)
+            !context.lowMembers.contains(preferred), !liveness.hasWrongClock(preferred)
         else { return }
         if preferred == member.id {
             group.step(.campaign)
@@ -57,7 +57,7 @@ final class Leaderships: HostPart {
     }
 
     /// The order of candidates after the leader's node is lost. The preferred leader comes first. The rest is rotated
-    /// by group, to spread leaderships evenly. Members that lag or have a nearly full disk come last.
+    /// by group, to spread leaderships evenly. Members with a lag, a wrong clock or a nearly full disk come last.
     private func heirs(of group: Group) -> [NodeID] {
         var others = group.core.voters.filter(liveness.isAlive)
         guard !others.isEmpty else { return [] }
@@ -67,7 +67,7 @@ final class Leaderships: HostPart {
         if let preferred = group.members.assigned?.preferredLeader, let place = others.firstIndex(of: preferred) {
             others.insert(others.remove(at: place), at: 0)
         }
-        let low = context.lowMembers.union(others.filter(liveness.lags))
+        let low = context.lowMembers.union(others.filter(liveness.isPoorLeader))
         return others.filter { !low.contains($0) } + others.filter(low.contains)
     }
 
@@ -79,11 +79,11 @@ final class Leaderships: HostPart {
 
     // MARK: transfers
 
-    /// Picks the next leader. A voter that stays, has missed no heartbeat, keeps up and has disk space comes first.
+    /// Picks the next leader. A voter that stays, has missed no heartbeat and is fit to lead comes first.
     func successor(of group: Group) -> NodeID? {
         let target = group.target(orElse: desired.target)
         return group.successor(for: target) { liveness.isPunctual($0) && liveness.canLead($0) }
-            ?? group.successor(for: target) { liveness.isPunctual($0) && !liveness.lags($0) }
+            ?? group.successor(for: target) { liveness.isPunctual($0) && !liveness.isPoorLeader($0) }
             ?? group.successor(for: target, where: liveness.isPunctual)
             ?? group.successor(for: target) ?? group.core.successor()
     }
@@ -97,7 +97,7 @@ final class Leaderships: HostPart {
 
     /// Hands over a group that this node leads, if another member would lead it better. Returns whether it did.
     func yieldIfDue(_ group: Group) -> Bool {
-        yieldForDiskSpace(group) || yieldForController(group) || yieldForLag(group)
+        yieldForDiskSpace(group) || yieldForController(group) || yieldForLag(group) || yieldForClock(group)
             || group.yieldToPreferredLeader(after: Self.preferredLeaderDelay, isAlive: liveness.canLead)
     }
 
@@ -129,13 +129,30 @@ final class Leaderships: HostPart {
         return resign(from: group)
     }
 
+    /// Hands a group to a voter with the majority's time, if this node's clock has another.
+    private func yieldForClock(_ group: Group) -> Bool {
+        guard liveness.hasWrongClock(member.id), !group.isTransferring, now >= group.ledSince + liveness.lossTime,
+            let successor = successor(of: group), liveness.canLead(successor)
+        else { return false }
+        return group.yield(to: successor)
+    }
+
+    /// Starts a transfer that an operator has asked for. A node with a wrong clock would hand the group back at once.
+    private func transfer(_ group: Group, to target: NodeID) {
+        guard liveness.hasWrongClock(target) else { return group.step(.transferLeadership(to: target)) }
+        context.diagnostics.report(
+            .clockSkew,
+            "\(context.callbacks.nameOfGroup(group.id)) is not handed to \(context.member(target)?.name ?? "\(target)")"
+                + ", whose clock disagrees with the majority: set it with NTP")
+    }
+
     /// See ``ClusterHost/requestTransfer(of:to:)``.
     func requestTransfer(of id: GroupID?, to target: NodeID) -> Int {
         var count = 0
         for group in groups.all where id == nil || group.id == id {
             guard let leader = group.core.leader, leader != target, group.core.voters.contains(target) else { continue }
             if leader == member.id {
-                group.step(.transferLeadership(to: target))
+                transfer(group, to: target)
             } else {
                 outbox.add(TransferRequest(group: group.id, target: target), to: leader)
             }
@@ -158,7 +175,7 @@ final class Leaderships: HostPart {
     /// Handles a transfer request that another node passed on.
     func accept(_ request: TransferRequest) {
         guard let group = groups[request.group], group.core.role == .leader else { return }
-        group.step(.transferLeadership(to: request.target))
+        transfer(group, to: request.target)
     }
 
     // MARK: announcements

@@ -16,7 +16,9 @@ final class Liveness: HostPart {
     private(set) var peers: PeerWatch = PeerWatch()
     private(set) var roundTrips: RoundTrips
     private(set) var stalls: StallWatch = StallWatch()
-    private var clocks: ClockWatch = ClockWatch()
+    private var clocks: ClockWatch
+    /// The verdict on the clocks that the operator knows of, and since when another has held.
+    private var reportedVerdict: (kind: ClockVerdict.Kind, outdatedSince: UInt64?) = (.confirmed, nil)
     /// The time since which this node has known no leader of the controller.
     private var controllerMissingSince: UInt64?
     /// The groups that have committed entries to apply. They may sleep meanwhile.
@@ -27,6 +29,10 @@ final class Liveness: HostPart {
     init(context: HostContext, groups: GroupTable) {
         (self.context, self.groups) = (context, groups)
         roundTrips = RoundTrips(context.settings.raft)
+        clocks = ClockWatch(
+            of: context.member.id, offset: context.settings.clock?.ownOffset ?? 0,
+            isAlone: context.settings.clock == nil || context.voters == [context.member.id])
+        inbox.clockVerdict.store(clocks.verdict)
         publishPace()
     }
 
@@ -41,10 +47,10 @@ final class Liveness: HostPart {
         return peers.lastContact(of: peer).map { now - $0 < limit } ?? false
     }
 
-    /// Whether a peer is alive, keeps up, has disk space for new data, and can confirm users and topics.
+    /// Whether a peer is alive, keeps up, has disk space and the right time, and can confirm users and topics.
     func canLead(_ peer: NodeID) -> Bool {
         peers.lastContact(of: peer) != nil && !peers.lowOnSpace.contains(peer) && !peers.lacksController(peer)
-            && !peers.lags(peer)
+            && !peers.lags(peer) && !hasWrongClock(peer)
     }
 
     /// Whether a node is this one, or a peer that is alive, keeps up and has disk space.
@@ -59,8 +65,9 @@ final class Liveness: HostPart {
     }
 
     func noteContact(with peer: NodeID) {
-        // A peer that is new or back should learn of this node's lag or full disk before it relies on this node.
-        if lags || context.isDiskLow, !isAlive(peer) { sendEcho(to: peer) }
+        // A peer that is new or back should learn of this node's lag or full disk before it relies on this node. Its
+        // answer shows its clock.
+        if !isAlive(peer), lags || context.isDiskLow || settings.clock != nil { sendEcho(to: peer) }
         peers.hear(peer, now: now)
     }
 
@@ -119,7 +126,8 @@ final class Liveness: HostPart {
             time: time ?? now, isAnswer: time != nil, isDiskLow: context.isDiskLow, isFarewell: isFarewell,
             lacksController: lacksController, lags: lags,
             storesNoKeys: groups[.keyValue] == nil || isStorageStuck, commitsNoKeys: stalls.areCommitsStalled,
-            wallTime: UInt64(clamping: settings.wallClock()))
+            wallTime: UInt64(clamping: settings.clock?.wall() ?? 0),
+            agreedTime: UInt64(clamping: clocks.lastAgreed.map { $0 + Int64(now / 1_000_000) } ?? 0))
         outbox.add(echo, from: member.id, to: peer)
     }
 
@@ -133,22 +141,16 @@ final class Liveness: HostPart {
         return peers.endDoubt(of: peer, askedAt: echo.time)
     }
 
-    private func compareClock(_ answer: Echo, of peer: NodeID) {
-
-        guard answer.time <= now, answer.time > stalls.pauseEnd,
-            let skew = clocks.note(answer.wallTime, of: peer, own: settings.wallClock(), roundTrip: now - answer.time)
-        else { return }
-        context.diagnostics.report(
-            .clockSkew,
-            "the clock of \(context.member(peer)?.name ?? "\(peer)") is \(skew.magnitude / 1000) s "
-                + "\(skew > 0 ? "ahead of" : "behind") this node's. A leader whose clock is ahead expires keys and "
-                + "removes records early: set the clocks with NTP")
-    }
-
     /// Sends the echoes that are due, and adapts all groups' election timeouts to the answers so far.
     func measureRoundTrips(to others: [NodeID]) {
-        guard roundTrips.isEchoDue(now: now, isIdle: schedule.awake.isEmpty) else { return }
+        let isDue = roundTrips.isEchoDue(now: now, isIdle: schedule.awake.isEmpty)
+        // Without an agreed time, each heartbeat asks for the peers' clocks.
+        guard hasClockJumped() || isDue || clocks.verdict.kind == .awaited || clocks.verdict.kind == .disputed else {
+            return
+        }
         let alive = peers.alive
+        clocks.keep(others)
+        judgeClocks()
         context.counters.clockSkewMilliseconds.store(clocks.largestSkew(among: alive), ordering: .relaxed)
         for peer in others where alive.contains(peer) { sendEcho(to: peer) }
         guard roundTrips.updatePace(alive: alive, settings: settings) else { return }
@@ -158,6 +160,59 @@ final class Liveness: HostPart {
 
     private func publishPace() {
         context.counters.lossMilliseconds.store(lossTime / 1_000_000, ordering: .relaxed)
+    }
+
+    // MARK: clocks
+
+    /// Whether a node's clock disagrees with that of a majority, as far as this node knows.
+    func hasWrongClock(_ node: NodeID) -> Bool { clocks.outvoted.contains(node) }
+
+    /// Whether a node lags or has a wrong clock, so that others should lead.
+    func isPoorLeader(_ node: NodeID) -> Bool { lags(node) || hasWrongClock(node) }
+
+    private func hasClockJumped() -> Bool {
+        settings.clock.map { clocks.note(ownOffset: $0.ownOffset, now: now) } ?? false
+    }
+
+    private func compareClock(_ answer: Echo, of peer: NodeID) {
+        guard settings.clock != nil else { return }
+        if !hasClockJumped(), let skew = clocks.note(answer, of: peer, now: now) {
+            context.diagnostics.report(
+                .clockSkew,
+                "the clock of \(context.member(peer)?.name ?? "\(peer)") is \(skew.magnitude / 1000) s "
+                    + "\(skew > 0 ? "ahead of" : "behind") this node's. Only a time that a majority has expires keys "
+                    + "and records: set the clocks with NTP")
+        }
+        judgeClocks()
+    }
+
+    private func judgeClocks() {
+        guard settings.clock != nil else { return }
+        // The voters of the keys decide, because their leader has a majority of them whenever it can commit.
+        let keys = groups[.keyValue]
+        let voters = keys.flatMap { $0.core.voters.isEmpty ? nil : $0.core.voters } ?? context.voters
+        clocks.judge(voters: voters, isAlive: isAlive, holdsWrites: keys?.core.role == .leader, now: now)
+        inbox.clockVerdict.store(clocks.verdict)
+        reportVerdict()
+    }
+
+    /// Reports a verdict once it has lasted, because it changes with each answer after a jump.
+    private func reportVerdict() {
+        let (kind, since) = (clocks.verdict.kind, reportedVerdict.outdatedSince ?? now)
+        reportedVerdict.outdatedSince = kind == reportedVerdict.kind || kind == .awaited ? nil : since
+        guard reportedVerdict.outdatedSince != nil, now - since >= ClockWatch.waitMax else { return }
+        reportedVerdict = (kind, nil)
+        if kind == .outvoted {
+            context.diagnostics.report(
+                .clockSkew,
+                "this node's clock disagrees with the majority; it uses their time, and hands over its leaderships. "
+                    + "Set its clock with NTP")
+        } else if kind == .disputed {
+            context.diagnostics.report(
+                .clockSkew,
+                "no majority of the voters has the same time; no key expires, and no record is removed for its age or "
+                    + "compacted. Set the clocks with NTP, and start the nodes that are down")
+        }
     }
 
     // MARK: this node
@@ -272,7 +327,7 @@ final class Liveness: HostPart {
         guard stalls.isNoticeDue(now: now, isNew: isStorageNew || isMaintenanceNew, interval: interval) else { return }
         for group in groups.all where group.core.role != .follower || !group.core.isAsleep {
             // The core's own choice of a successor compares only the logs.
-            if group.core.role == .leader, group.core.voters.contains(where: peers.lags),
+            if group.core.role == .leader, group.core.voters.contains(where: isPoorLeader),
                 let successor = group.core.successor(where: canLead)
             {
                 group.step(.transferLeadership(to: successor))

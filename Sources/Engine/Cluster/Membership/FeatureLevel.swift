@@ -81,6 +81,9 @@ public enum FeatureLevel {
     /// Maintenance that deletes the rows of deadlines which no key has any more (its kind 4).
     package static let droppedDeadlines: UInt32 = 8
 
+    /// Lists of the keys' commands whose stamp says that no deadline passes by it.
+    package static let heldExpiry: UInt32 = 10
+
     /// The first byte of the controller's command that raises the level.
     public static let commandTag: UInt8 = 16
 

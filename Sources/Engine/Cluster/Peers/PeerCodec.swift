@@ -41,6 +41,8 @@ struct Echo: Hashable {
     var commitsNoKeys: Bool = false
     /// The sender's Unix time in milliseconds; 0 from an older version.
     var wallTime: UInt64 = 0
+    /// The time on which a majority has last agreed, continued by the sender's monotonic clock; 0 if it knows none.
+    var agreedTime: UInt64 = 0
 }
 
 /// A group that the sender of a message leads, and in which term.
@@ -212,6 +214,7 @@ enum PeerCodec {
         message.index = echo.lags ? 1 : 0
         message.term = (echo.storesNoKeys ? 1 : 0) | (echo.commitsNoKeys ? 2 : 0)
         message.rejectHint = min(echo.wallTime, PeerCodecLimits.positionMax)
+        message.logTerm = min(echo.agreedTime, PeerCodecLimits.positionMax)
         encode(message, group: .echo, frames: nil, into: &writer)
     }
 
@@ -391,7 +394,7 @@ enum PeerCodec {
                     time: message.context, isAnswer: kind == .heartbeatResponse, isDiskLow: message.reject,
                     isFarewell: message.force, lacksController: message.commit == 1, lags: message.index == 1,
                     storesNoKeys: message.term & 1 != 0, commitsNoKeys: message.term & 2 != 0,
-                    wallTime: message.rejectHint))
+                    wallTime: message.rejectHint, agreedTime: message.logTerm))
         }
         guard range.count > headBytes else { return .raft(group, message, nil) }
         // No overflow: the index is at most `positionMax`.

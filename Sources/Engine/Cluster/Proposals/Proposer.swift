@@ -48,7 +48,7 @@ final class Proposer {
     /// Whether proposals have lingered, and need wait neither for earlier writes nor for the store.
     var hasLingered: Bool {
         queue.hasLingered(isBusy: isBusyWriting) && !queue.isThrottled(now: context.now)
-            && !machine.needsBackpressure
+            && !machine.needsBackpressure && !awaitsTime
     }
 
     // MARK: proposing
@@ -91,7 +91,7 @@ final class Proposer {
         guard due.isEmpty, !machine.needsBackpressure else { return }
         let now = context.now
         if queue.awaitsReservation(now: now, of: reserving) || queue.isThrottled(now: now)
-            || queue.lingers(now: now, isBusy: isBusyWriting)
+            || queue.lingers(now: now, isBusy: isBusyWriting) || awaitsTime
         {
             return context.schedule.delay(group)
         }
@@ -106,6 +106,9 @@ final class Proposer {
             context.schedule.delay(group)
         }
     }
+
+    /// Whether entries of the keys must wait for the time with which they are stamped.
+    private var awaitsTime: Bool { id == .keyValue && context.settings.clock?.isAwaited == true }
 
     /// Keeps the commands that the state machine admits. Those that it can't judge yet go back into the queue.
     /// - Returns: the duplicates that share the answer of a pending entry.

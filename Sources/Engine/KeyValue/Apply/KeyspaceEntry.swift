@@ -12,8 +12,8 @@ struct KeyspaceEntry {
     /// The `due` rows that the entry has written.
     private(set) var deadlineCount: UInt64 = 0
 
-    /// The Unix time by which deadlines are judged. In an entry that has none, no deadline passes.
-    private let now: Int64
+    private let time: KeyTime
+    private var now: Int64 { time.now }
     private let index: UInt64
     private let rows: EntryRows
     private let writer: CommandWriter
@@ -33,7 +33,7 @@ struct KeyspaceEntry {
         self.index = index
         self.writer = writer
         self.limits = limits
-        now = stamp.keyspace?.unixMilliseconds ?? .min
+        time = stamp.keyspace.map { KeyTime($0.unixMilliseconds, holdsExpiry: $0.holdsExpiry) } ?? .unstamped
         rows = writer.rows
         history = HistoryWriter(rows: writer.rows, limits: limits)
         // With history, an event also holds the value that it replaces.
@@ -99,9 +99,9 @@ struct KeyspaceEntry {
     }
 
     /// Runs `body`, and commits its changes to the writer under one revision.
-    mutating func edit(_ body: (_ now: Int64) throws(KeyspaceError) -> Void) throws(KeyspaceError) {
+    mutating func edit(_ body: (KeyTime) throws(KeyspaceError) -> Void) throws(KeyspaceError) {
         begin()
-        try body(now)
+        try body(time)
         commit()
     }
 
@@ -155,7 +155,7 @@ struct KeyspaceEntry {
             (old, cost.bytesRead) = (header, stored.count)
             holds = put.condition.holds(for: UnsafeRawBufferPointer(rebasing: stored[start...]))
         }
-        guard isRead, old?.lease ?? 0 == 0, now <= old?.deadline ?? .max, !cost.exceeds(limits.request) else {
+        guard isRead, old?.lease ?? 0 == 0, time.expiry <= old?.deadline ?? .max, !cost.exceeds(limits.request) else {
             return nil
         }
         rows.add(rows: cost.rowsRead, bytes: cost.bytesRead)
@@ -180,7 +180,7 @@ struct KeyspaceEntry {
     ) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
         switch request {
         case .transaction(let transaction):
-            return try transaction.apply(to: writer, now: now, countsValuesOnce: countsValuesOnce)
+            return try transaction.apply(to: writer, time: time, countsValuesOnce: countsValuesOnce)
         case .grantLease(let id, let seconds):
             return describe(try leases.grant(id: id, seconds: seconds), isNew: true)
         case .renewLease(let id): return describe(try leases.renew(id), isNew: false)
@@ -222,11 +222,11 @@ struct KeyspaceEntry {
         for due in keys where !writer.hasFilledStep {
             guard KeyValueLimits.check(key: KeyDatabase.key(ofRow: due.key)) == nil else { throw Self.forbidden }
             let record = try writer.record(of: due.key, at: nil)
-            if let record, record.isExpired(at: now) { try writer.delete(record) }
+            if let record, record.isExpired(at: time.expiry) { try writer.delete(record) }
             // The row of the record's own deadline goes with the record.
-            guard due.deadline < now, due.deadline != record?.deadline else { continue }
+            guard due.deadline < time.expiry, due.deadline != record?.deadline else { continue }
             rows.batch.deleteRow(key: due.row)
-            guard let deadline = record?.deadline, deadline >= now, due.position.mayStand(for: deadline) else {
+            guard let deadline = record?.deadline, deadline >= time.expiry, due.position.mayStand(for: deadline) else {
                 continue
             }
             // The buffer is copied.
@@ -261,7 +261,7 @@ struct KeyspaceEntry {
 
     // MARK: from changes to rows
 
-    private func begin() { writer.begin(at: state, now: now, limits: limits) }
+    private func begin() { writer.begin(at: state, now: time.expiry, limits: limits) }
 
     /// Gives the writer's changes the next revision. Returns false if there are none.
     @discardableResult

@@ -89,9 +89,11 @@ package final class KeyspaceKeeper: Sendable {
             state.pace.observe(clientWrites: committed &- state.commands, deadlines: deadlines, now: now)
             return state.pace.keys(now: now)
         }
-        let time = service.wallClock()
+        let reading = service.wallClock.read()
+        let time = reading.milliseconds
         var due: [DueKey]?
-        if let first = keyspace.firstDue, first.deadline < time, let store = service.store {
+        if reading.standing == .agreed, let first = keyspace.firstDue, first.deadline < time, let store = service.store
+        {
             // A read that fails is repeated at the next check. Meanwhile the metric of the delay grows.
             due = try? StoredKeyspace(rows: StoreRows(store))?.dueKeys(before: time, limit: limit)
         }

@@ -1,4 +1,5 @@
 // Figures about the keys with revisions, for metrics. Collecting them reads nothing from the store.
+import Cluster
 
 /// The state of one node's keys and watches.
 package struct KeyspaceStatistics: Sendable {
@@ -14,7 +15,7 @@ package struct KeyspaceStatistics: Sendable {
 extension ReplicatedKeyValue {
     /// The current figures.
     package var statistics: KeyspaceStatistics {
-        let (state, now): (KeyspaceState?, Int64) = (status.state, wallClock())
+        let (state, now): (KeyspaceState?, Int64) = (status.state, wallClock.now())
         let oldest = min(max(state?.firstDue?.deadline ?? now, 0), now)
         return KeyspaceStatistics(
             state: state, expiryDelayMilliseconds: now - oldest, watches: watches?.watchCount ?? 0,

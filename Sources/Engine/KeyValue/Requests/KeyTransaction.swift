@@ -63,7 +63,7 @@ package enum KeyExpiry: Hashable, Sendable {
     case never
     /// The key keeps its deadline.
     case unchanged
-    /// Counted from the leader's clock.
+    /// Counted from the leader's stamp.
     case after(milliseconds: Int64)
     case at(unixMilliseconds: Int64)
 }

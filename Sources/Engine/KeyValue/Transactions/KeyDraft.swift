@@ -5,7 +5,8 @@
 /// Some writes on top of a node's keys. One thread uses it.
 package final class KeyDraft {
     /// The Unix time in milliseconds by which deadlines are judged. It stands still.
-    package let now: Int64
+    package var now: Int64 { time.now }
+    private let time: KeyTime
 
     /// Whether a step has compared a given time with ``now``. Only the leader's clock may decide that.
     package private(set) var hasJudgedTime: Bool = false
@@ -21,12 +22,13 @@ package final class KeyDraft {
     ///   - comparesNames: whether the cluster has ``FeatureLevel/nameComparisons``.
     ///   - isUnchanged: whether `keys` still show the moment at which the draft was made.
     init(
-        on keys: any KeyspaceReader, now: Int64, bytesMax: Int, comparesNames: Bool = true,
+        on keys: any KeyspaceReader, now: Int64, holdsExpiry: Bool = false, bytesMax: Int, comparesNames: Bool = true,
         isUnchanged: @escaping () -> Bool
     ) {
         self.comparesNames = comparesNames
-        rows = DraftRows(base: keys, now: now, bytesMax: bytesMax)
-        (self.now, self.isUnchanged) = (now, isUnchanged)
+        let time = KeyTime(now, holdsExpiry: holdsExpiry)
+        rows = DraftRows(base: keys, now: time.expiry, bytesMax: bytesMax)
+        (self.time, self.isUnchanged) = (time, isUnchanged)
     }
 
     /// Runs a transaction without a ``KeyspaceRequest/problem``. After an error, drop the draft.
@@ -43,7 +45,7 @@ package final class KeyDraft {
             }
         }
         rows.begin(reading(of: transaction))
-        let outcome = try transaction.apply(toDraft: rows, now: now)
+        let outcome = try transaction.apply(toDraft: rows, time: time)
         if rows.reading == .nothing, case .transaction(_, let results) = outcome {
             try noteChoice(results[0], of: transaction.success[0])
         }

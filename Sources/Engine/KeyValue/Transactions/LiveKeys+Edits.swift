@@ -2,10 +2,10 @@
 
 extension LiveKeys {
     mutating func put(_ put: KeyPut) throws(KeyspaceError) -> StepResult {
-        guard put.expiry.isValid(at: now) else { return .failed(.invalidExpiry) }
+        guard put.expiry.isValid(at: time.now) else { return .failed(.invalidExpiry) }
         if put.isBlind, let value = put.value, let lease = put.lease {
             // Deleting needs a read, so a record whose time is over is stored as an expired one.
-            let deadline = put.expiry.deadline(at: now, current: nil).map { $0 == now ? $0 &- 1 : $0 }
+            let deadline = put.expiry.deadline(at: time.now, current: nil).map { $0 == time.now ? $0 &- 1 : $0 }
             try self.put(key: put.key, value: value, lease: lease, deadline: deadline)
             return .put(isWritten: true, previous: nil)
         }
@@ -15,8 +15,8 @@ extension LiveKeys {
         guard let value = put.value ?? current?.value, let lease = put.lease ?? current?.lease else {
             throw .refused(.keyNotFound)
         }
-        if !put.expiry.isOver(at: now) {
-            let deadline = put.expiry.deadline(at: now, current: current?.deadline)
+        if !put.expiry.isOver(at: time) {
+            let deadline = put.expiry.deadline(at: time.now, current: current?.deadline)
             try self.put(key: put.key, value: value, lease: lease, deadline: deadline)
         } else if let current {
             try delete(current)
@@ -77,11 +77,11 @@ extension LiveKeys {
     mutating func expire(
         _ key: [UInt8], _ expiry: KeyExpiry, if conditions: ExpiryConditions
     ) throws(KeyspaceError) -> StepResult {
-        guard expiry.isValid(at: now) else { return .failed(.invalidExpiry) }
+        guard expiry.isValid(at: time.now) else { return .failed(.invalidExpiry) }
         guard let current = try record(of: key) else { return .done(false) }
-        let deadline = expiry.deadline(at: now, current: current.deadline)
+        let deadline = expiry.deadline(at: time.now, current: current.deadline)
         guard conditions.hold(from: current.deadline, to: deadline) else { return .done(false) }
-        if expiry.isOver(at: now) {
+        if expiry.isOver(at: time) {
             try delete(current)
         } else if expiry != .unchanged, deadline != nil || current.deadline != nil {
             try put(key: key, value: current.value, lease: current.lease, deadline: deadline)
@@ -136,8 +136,9 @@ extension KeyExpiry {
     }
 
     /// Whether the expiry names a time that is not in the future.
-    fileprivate func isOver(at now: Int64) -> Bool {
-        deadline(at: now, current: nil).map { $0 <= now } ?? false
+    fileprivate func isOver(at time: KeyTime) -> Bool {
+        if case .at(let deadline) = self { return deadline <= time.expiry }
+        return deadline(at: time.now, current: nil).map { $0 <= time.now } ?? false
     }
 }
 

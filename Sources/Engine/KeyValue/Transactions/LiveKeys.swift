@@ -9,8 +9,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
     enum Place { case usual, draft, longRead }
 
     let stored: Keys
-    /// The Unix time in milliseconds by which deadlines are judged.
-    let now: Int64
+    let time: KeyTime
     /// The same keys as `stored`; nil for a read outside the log.
     let writer: (any KeyspaceWriter)?
     /// The expired keys that a read has met.
@@ -25,11 +24,11 @@ struct LiveKeys<Keys: KeyspaceReader> {
     /// The database of the keys that this type takes and returns. Only this type maps those keys to rows.
     private(set) var database: KeyDatabase = .zero
 
-    init(_ stored: Keys, writer: (any KeyspaceWriter)?, now: Int64, countsValuesOnce: Bool, place: Place = .usual) {
+    init(_ stored: Keys, writer: (any KeyspaceWriter)?, time: KeyTime, countsValuesOnce: Bool, place: Place = .usual) {
         (self.countsValuesOnce, self.place) = (countsValuesOnce, place)
         self.stored = stored
         self.writer = writer
-        self.now = now
+        self.time = time
         walkedKeysLeft = walkedKeysMax
     }
 
@@ -68,7 +67,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
         guard readBytesLeft > 0 else { throw Self.readsTooMuch }
         if revision == nil, let record = cache.record(of: key) { return record }
         guard let record = try stored.record(of: key, at: revision) else { return nil }
-        let isExpired = revision == nil && record.isExpired(at: now)
+        let isExpired = revision == nil && record.isExpired(at: time.expiry)
         if !countsValuesOnce || record.modRevision <= stored.revision {
             readBytesLeft -= key.count + record.value.count
             if countsValuesOnce, revision == nil, !isExpired { cache.note(record) }
@@ -107,7 +106,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
         let isPage = limit != nil
         let keysMax = isPage ? min(walkedKeysLeft, KeyspaceLimits.keysWalkedMax) : walkedKeysLeft
         let expiredMax: Int = (limit ?? 0) > 0 ? expiredKeysMax : KeyspaceLimits.keysDeletedMax
-        let now = self.now
+        let now = time.expiry
         var bytesLeft = readBytesLeft
         var walked = 0
         var expiredKeys: [[UInt8]] = []

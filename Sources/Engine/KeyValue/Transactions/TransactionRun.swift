@@ -12,15 +12,15 @@ enum LocalRead {
 extension KeyTransaction {
     /// Runs the transaction as a command of the log. After an error, the caller drops its writes.
     func apply(
-        to keys: some KeyspaceWriter, now: Int64, countsValuesOnce: Bool = false
+        to keys: some KeyspaceWriter, time: KeyTime, countsValuesOnce: Bool = false
     ) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
-        var run = TransactionRun(LiveKeys(keys, writer: keys, now: now, countsValuesOnce: countsValuesOnce))
+        var run = TransactionRun(LiveKeys(keys, writer: keys, time: time, countsValuesOnce: countsValuesOnce))
         return try run.outcome(of: self)
     }
 
     /// Runs the transaction on a draft. That is outside the log, so it may walk as far as a read.
-    func apply(toDraft rows: DraftRows, now: Int64) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
-        var run = TransactionRun(LiveKeys(rows, writer: rows, now: now, countsValuesOnce: true, place: .draft))
+    func apply(toDraft rows: DraftRows, time: KeyTime) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        var run = TransactionRun(LiveKeys(rows, writer: rows, time: time, countsValuesOnce: true, place: .draft))
         return try run.outcome(of: self)
     }
 
@@ -30,7 +30,7 @@ extension KeyTransaction {
         from keys: some KeyspaceReader, now: Int64, collectsExpired: Bool = false
     ) throws(KeyspaceError) -> LocalRead {
         let live = LiveKeys(
-            keys, writer: nil, now: now, countsValuesOnce: true, place: collectsExpired ? .longRead : .usual)
+            keys, writer: nil, time: KeyTime(now), countsValuesOnce: true, place: collectsExpired ? .longRead : .usual)
         var run = TransactionRun(live)
         do {
             let outcome = try run.outcome(of: self)

@@ -67,8 +67,9 @@ struct ProduceMessage {
         }
     }
 
-    func request() throws(RequestError) -> BatchRequest {
-        let bytes = try batch(now: Int64(Date().timeIntervalSince1970 * 1000))
+    /// - Parameter clock: gives the time of records that have none.
+    func request(clock: AgreedClock) throws(RequestError) -> BatchRequest {
+        let bytes = try batch(now: clock.now())
         let wanted: Acks
         switch Strata_V1_Acks(rawValue: Int(acks)) ?? .UNRECOGNIZED(Int(acks)) {
         case .unspecified, .quorum: wanted = .quorum

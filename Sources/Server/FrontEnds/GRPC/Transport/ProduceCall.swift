@@ -117,7 +117,7 @@ final class ProduceCall: ProduceClient {
         }
         do throws(RequestError) {
             if batches.isFull { throw .unavailable("too many batches of this connection are under way; slow down") }
-            let batch = try message.request()
+            let batch = try message.request(clock: batches.clock)
             inFlight = (inFlight.count + 1, inFlight.bytes + batch.bytes.count)
             batches.submit(batch, from: self, tag: message.requestID, trace: trace)
         } catch {

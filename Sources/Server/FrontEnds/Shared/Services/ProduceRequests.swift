@@ -51,11 +51,13 @@ package final class ProduceRequests: @unchecked Sendable {
         fileprivate let broker: ServiceHandle<any BrokerService>
         fileprivate let producers: ServiceHandle<(any ProducerService)?>
         fileprivate let inbox: HostInbox?
+        fileprivate let clock: AgreedClock
         fileprivate let metrics: OperationMetrics
 
         /// - Parameter inbox: the inbox of the broker's host; with nil each batch goes alone.
         package init(broker: ServiceHandle<any BrokerService>, inbox: HostInbox?, metrics: OperationMetrics) {
             (self.broker, self.inbox, self.metrics) = (broker, inbox, metrics)
+            clock = AgreedClock(of: inbox)
             producers = broker.map { $0 as? any ProducerService }
         }
     }
@@ -110,6 +112,8 @@ package final class ProduceRequests: @unchecked Sendable {
     package init(_ service: Service, on loop: any EventLoop, isOrdered: Bool = true, flow: ConnectionFlow? = nil) {
         (self.service, self.loop, self.isOrdered, self.flow) = (service, loop, isOrdered, flow)
     }
+
+    package var clock: AgreedClock { service.clock }
 
     /// Whether further single calls must be refused. The batches of cancelled calls count, as nothing else bounds them.
     package var isFull: Bool {
