@@ -40,6 +40,8 @@ import Testing
         let run = try Run(seed: 1, isShort: isShort)
         for count in 1...50 {
             run.oracle.produce(in: run.cluster)
+            // Otherwise an idle node would see the batch only after the world's next event.
+            for node in run.cluster.nodes { node.turnIfWoken() }
             run.world.run(for: 15 * Self.millisecond)
             #expect(run.oracle.acknowledgedCount == count)
         }
