@@ -24,4 +24,20 @@ import Testing
         #expect(kept.count == 2 * DamagedFolder.copiesMax, "each copy has a name of its own")
         #expect(try Set(disk.list(folder.path).map { "\(folder.path)/\($0)" }) == kept)
     }
+
+    @Test func theOldestCopyMakesRoomForTheNewest() throws {
+        let folder = try TemporaryFolder()
+        let (disk, log) = (PosixFileSystem(), "\(folder.path)/t-1")
+        // These are copies of other folders.
+        for name in ["t-11~damaged-1", "t-1-1~damaged-9"] { try disk.createDirectory("\(folder.path)/\(name)") }
+        for round in UInt8(1)...11 {
+            try disk.createDirectory(log)
+            try disk.replaceFile("\(log)/round", with: [round])
+            #expect(try DamagedFolder.setAside(log, fileSystem: disk) == "\(log)~damaged-\(round)")
+        }
+        let copies = try DamagedFolder.copies(of: log, fileSystem: disk)
+        #expect(try copies.map { try disk.readFile("\($0)/round") } == [[11], [10], [9]])
+        #expect(try DamagedFolder.removeCopies(of: log, fileSystem: disk))
+        #expect(try disk.list(folder.path) == ["t-1-1~damaged-9", "t-11~damaged-1"])
+    }
 }

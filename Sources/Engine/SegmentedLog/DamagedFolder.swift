@@ -1,5 +1,5 @@
-// While a damaged replica is rebuilt, its old folder is renamed to a name that no topic can have, and kept for
-// diagnosis. Only a few copies are kept, so that repeated damage can't fill the disk.
+// While a damaged replica is rebuilt, its old folder is renamed to a name that no topic can have, and kept for a
+// repair. The newest copy has the highest number. Only a few are kept, so that repeated damage can't fill the disk.
 import Base
 public import FileIO
 
@@ -25,19 +25,31 @@ public enum DamagedFolder {
         return String(decoding: Array(parent) + name, as: UTF8.self) + checksum + suffix
     }
 
-    /// Renames a folder to free its path. The change is durable on return.
-    /// - Returns: the new path; nil if the folder is missing, or was removed because the most copies exist already.
+    /// The numbers of a folder's copies, ascending.
+    private static func numbers(of folder: String, _ fileSystem: any FileSystem) throws(FileIOError) -> [Int] {
+        let parent = fileSystem.directory(of: folder)
+        guard try fileSystem.exists(parent) else { return [] }
+        return try fileSystem.list(parent).filter(isName).compactMap { name in
+            guard let number = name.split(separator: "-").last.flatMap({ UInt32($0) }) else { return nil }
+            return path(ofCopy: Int(number), of: folder).split(separator: "/").last == name[...] ? Int(number) : nil
+        }.sorted()
+    }
+
+    /// The paths of a folder's copies, the newest first.
+    package static func copies(of folder: String, fileSystem: any FileSystem) throws(FileIOError) -> [String] {
+        try numbers(of: folder, fileSystem).reversed().map { path(ofCopy: $0, of: folder) }
+    }
+
+    /// Renames a folder to free its path, and removes the oldest copy if there are then too many. The change is durable
+    /// on return.
+    /// - Returns: the new path; nil if the folder is missing.
     public static func setAside(_ folder: String, fileSystem: any FileSystem) throws(SegmentedLogError) -> String? {
         try onDisk { () throws(FileIOError) in
             guard try fileSystem.exists(folder) else { return nil }
-            var kept: String?
-            for number in 1...copiesMax where kept == nil {
-                let name = path(ofCopy: number, of: folder)
-                if try fileSystem.exists(name) { continue }
-                try fileSystem.rename(folder, to: name)
-                kept = name
-            }
-            if kept == nil { try fileSystem.removeTree(folder) }
+            let older = try numbers(of: folder, fileSystem)
+            let kept = path(ofCopy: (older.last ?? 0) + 1, of: folder)
+            try fileSystem.rename(folder, to: kept)
+            for number in older.dropLast(copiesMax - 1) { try fileSystem.removeTree(path(ofCopy: number, of: folder)) }
             try fileSystem.syncDirectory(fileSystem.directory(of: folder))
             return kept
         }
@@ -45,15 +57,12 @@ public enum DamagedFolder {
 
     /// Removes the copies of a folder. Returns whether there were any.
     package static func removeCopies(of folder: String, fileSystem: any FileSystem) throws(FileIOError) -> Bool {
-        var wereAny = false
-        for number in 1...copiesMax where try fileSystem.exists(path(ofCopy: number, of: folder)) {
-            try fileSystem.removeTree(path(ofCopy: number, of: folder))
-            wereAny = true
-        }
-        return wereAny
+        let copies = try Self.copies(of: folder, fileSystem: fileSystem)
+        for copy in copies.reversed() { try fileSystem.removeTree(copy) }
+        return !copies.isEmpty
     }
 
-    /// Sets an existing folder aside for an operator, and never removes it: fails if the most copies exist already.
+    /// Sets an existing folder aside for an operator, and removes nothing: fails if the most copies exist already.
     /// - Returns: the new path.
     public static func keep(_ folder: String, fileSystem: any FileSystem) throws(SegmentedLogError) -> String {
         try checkCopies(of: folder, fileSystem: fileSystem)
@@ -65,15 +74,12 @@ public enum DamagedFolder {
 
     /// Throws if the most copies of a folder exist already.
     package static func checkCopies(of folder: String, fileSystem: any FileSystem) throws(SegmentedLogError) {
-        let isFree = try onDisk { () throws(FileIOError) in
-            for number in 1...copiesMax where try !fileSystem.exists(path(ofCopy: number, of: folder)) { return true }
-            return false
-        }
-        guard isFree else {
+        let copies = try onDisk { () throws(FileIOError) in try Self.copies(of: folder, fileSystem: fileSystem) }
+        if copies.count >= copiesMax, let oldest = copies.last {
             throw SegmentedLogError(
                 .incomplete,
-                "\(copiesMax) damaged copies are kept beside this folder (\(infix)1 and so on): move one elsewhere, "
-                    + "and try again",
+                "\(copies.count) damaged copies are kept beside this folder: move the oldest, \(oldest), out of the "
+                    + "data folder, and try again",
                 path: folder)
         }
     }
