@@ -44,3 +44,19 @@ enum GroupKey: Hashable {
         }
     }
 }
+
+extension GroupChange {
+    /// Creates a group without members for each name that has offsets among a store's keys, but no group.
+    package static func missingGroups(among keys: [[UInt8]], time: UInt64) -> [GroupChange] {
+        var (named, present): (Set<String>, Set<String>) = ([], [])
+        for key in keys.compactMap({ GroupKey($0) }) {
+            switch key {
+            case .group(let name): present.insert(name)
+            case .offset(let name, _): named.insert(name)
+            }
+        }
+        return named.subtracting(present).sorted().map {
+            GroupChange(key: GroupKey.group($0).bytes, value: ConsumerGroup(name: $0, time: time).record)
+        }
+    }
+}

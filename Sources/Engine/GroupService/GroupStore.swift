@@ -37,6 +37,15 @@ enum GroupStore {
         }
     }
 
+    /// Returns the records of groups that a salvaged store has lost, although it has their offsets.
+    static func missingGroups(in store: any KeyValueStore) throws(StorageError) -> WriteBatch {
+        var records: [KeyValue] = []
+        try read(store, from: [], to: nil, into: &records)
+        var time = ByteReader((try store.get(timeKey) ?? [])[...])
+        let groups = GroupChange.missingGroups(among: records.map(\.key), time: time.read(UInt64.self) ?? 0)
+        return try batch(groups, time: nil)
+    }
+
     private static func read(
         _ store: any KeyValueStore, from first: [UInt8], to end: [UInt8]?, into records: inout [KeyValue]
     ) throws(StorageError) {

@@ -99,7 +99,7 @@ public enum StorageInspection {
         return report
     }
 
-    private static func verifyTree(_ directory: String, _ fileSystem: any FileSystem) -> [FileReport] {
+    static func verifyTree(_ directory: String, _ fileSystem: any FileSystem) -> [FileReport] {
         var state: ManifestState?
         var reports: [FileReport] = []
         let current = directory + "/" + StoreFile.current.name
@@ -145,7 +145,7 @@ public enum StorageInspection {
         }
     }
 
-    private static func verifyHashLog(_ directory: String, _ fileSystem: any FileSystem) -> [FileReport] {
+    static func verifyHashLog(_ directory: String, _ fileSystem: any FileSystem) -> [FileReport] {
         var checkpoint: HashLogCheckpoint?
         var reports = [
             report(directory + "/" + HashLogCheckpoint.name, "checkpoint", fileSystem) { _ throws(StorageError) in

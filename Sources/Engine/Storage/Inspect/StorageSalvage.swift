@@ -1,6 +1,6 @@
-// A salvage changes no file in the damaged folder, except LOCK. It needs a readable manifest or checkpoint, and reports
-// the data that it can't read. The result may lack acknowledged writes, so a cluster node should rather start empty and
-// catch up from its peers.
+// A salvage changes no file in the damaged folder, except LOCK. It reports the data that it can't read. The result may
+// lack acknowledged writes, and may hold older values in their place, so a replica should rather be rebuilt from its
+// peers.
 public import FileIO
 internal import SegmentedLog
 
@@ -16,6 +16,14 @@ public struct SalvageReport: Sendable {
     public var losses: [String] = []
 }
 
+/// Knows the rows of a store's owner, and replaces those without which the others can't be used.
+package protocol SalvageMender: AnyObject {
+    /// Sees the value of a row that is saved. A newer version may follow.
+    func note(value: UnsafeRawBufferPointer)
+    /// Returns the rows to add to a salvaged store that has lost some.
+    func missingRows(in store: any KeyValueStore) throws(StorageError) -> WriteBatch
+}
+
 /// Copies the readable content of a damaged store into a new store.
 public enum StorageSalvage {
     /// The number of operations from which a batch of the new store may be written.
@@ -24,7 +32,7 @@ public enum StorageSalvage {
     /// Copies every readable key of the store in `directory`, with its log when it has one of its own, into a new store
     /// of the same kind in `destination`, which must not exist or be empty. Fails if the store is open.
     ///
-    /// Skips a table or data file that can't be opened. Holds all keys and one batch of values in memory.
+    /// Holds all keys, one batch of values and at most one table in memory.
     public static func salvage(
         _ directory: String, to destination: String, fileSystem: any FileSystem, options: StoreOptions = StoreOptions(),
         logSegmentBytes: Int = StandaloneOptions().logSegmentBytes
@@ -61,17 +69,34 @@ public enum StorageSalvage {
                 kind: engine, directory: destination, fileSystem: fileSystem, options: options)
         }
         var report = SalvageReport(engine: engine)
-        var applied = LogPosition.zero
-        switch engine {
-        case .lsm: applied = try readTree(source, fileSystem, target, &report)
-        case .hashlog: applied = try readHashLog(source, fileSystem, target, &report)
-        }
+        let applied = try read(source, fileSystem, orElse: nil, target, &report)
         // Versions in a log are newer than any in the store's files.
         var sequence: UInt64 = 1 << 56
         if hasWAL { try readWAL(directory + "/wal", fileSystem, above: applied.index, &sequence, target, &report) }
         if hasLog { try readLog(directory + "/log", fileSystem, above: applied.index, &sequence, target, &report) }
         try target.finish(at: applied)
-        report.keys = target.sequences.count { $0.value.isPut && !$0.key.starts(with: ReservedKeys.prefix) }
+        report.keys = target.keyCount
+        return report
+    }
+
+    /// Copies the readable rows of a replica's store into a new store in `destination`, which must not exist.
+    /// - Parameters:
+    ///   - source: shows the damaged store, which must not be open.
+    ///   - assumed: the entry at which the new store ends, if the damaged one no longer says where it ends.
+    package static func salvage(
+        _ store: ReadableStore, on source: any FileSystem, to destination: String, on fileSystem: any FileSystem,
+        orElse assumed: LogPosition, mender: any SalvageMender, options: StoreOptions
+    ) throws(StorageError) -> SalvageReport {
+        let target = Target()
+        target.mender = mender
+        target.store = try openStore(
+            kind: store.engine, directory: destination, fileSystem: fileSystem, options: options)
+        defer { target.store?.close() }
+        var report = SalvageReport(engine: store.engine)
+        let applied = try read(store.folder, source, orElse: assumed, target, &report)
+        if !report.losses.isEmpty { try target.mend(before: applied) }
+        try target.finish(at: applied)
+        report.keys = target.keyCount
         return report
     }
 
@@ -91,8 +116,9 @@ public enum StorageSalvage {
     }
 
     /// The new store, and which version of each key it has.
-    private final class Target {
+    final class Target {
         var store: (any KeyValueStore)?
+        var mender: (any SalvageMender)?
         var alone: StandaloneStore?
         var sequences: [[UInt8]: (sequence: UInt64, isPut: Bool)] = [:]
         /// The old store's last sequence. The new one ends there too, because clients have seen these numbers.
@@ -102,11 +128,14 @@ public enum StorageSalvage {
         private var lastIndex = UInt64.max
         private var batchBytesMin: UInt64 = 0
 
+        var keyCount: Int { sequences.count { $0.value.isPut && !$0.key.starts(with: ReservedKeys.prefix) } }
+
         /// Spreads the old store's bytes over its log indexes. Each batch uses one index, and replay would skip entries
         /// if the new store ended beyond the old one.
         func plan(bytes: UInt64, upTo applied: LogPosition) {
             guard alone == nil else { return }
-            lastIndex = applied.index
+            // The mender's rows need an index of their own.
+            lastIndex = mender == nil ? applied.index : max(applied.index, 1) - 1
             batchBytesMin = bytes / max(applied.index, 1)
         }
 
@@ -120,6 +149,7 @@ public enum StorageSalvage {
             if isPut {
                 guard value.count <= StorageLimits.valueBytesMax else { throw .valueTooLong(bytes: value.count) }
                 key.withUnsafeBytes { batch.putRow(key: $0, value: value) }
+                mender?.note(value: value)
             } else {
                 batch.deleteRow(key: key)
             }
@@ -147,6 +177,13 @@ public enum StorageSalvage {
             while store.needsBackpressure { if try !store.performMaintenance() { break } }
         }
 
+        /// Writes the rows that were read, and leaves the mender's rows for the last batch.
+        func mend(before applied: LogPosition) throws(StorageError) {
+            guard let store, let mender, store.applied.index + 1 < applied.index else { return }
+            _ = try store.apply(batch, at: LogPosition(index: applied.index - 1, term: 0))
+            batch = try mender.missingRows(in: store)
+        }
+
         /// Flushes and closes the new store. If its log is external, first advances it to the old store's position.
         func finish(at applied: LogPosition) throws(StorageError) {
             guard let store else { return }
@@ -162,97 +199,8 @@ public enum StorageSalvage {
             }
             try store.flush()
             if let alone { alone.close() } else { store.close() }
+            self.store = nil
         }
-    }
-
-    private static func readTree(
-        _ directory: String, _ fileSystem: any FileSystem, _ target: Target, _ report: inout SalvageReport
-    ) throws(StorageError) -> LogPosition {
-        let state = try StorageInspection.manifest(directory, fileSystem)
-        target.plan(bytes: state.tables.reduce(0) { $0 &+ $1.fileSize }, upTo: state.applied)
-        target.lastSequence = state.lastSequence
-        var tables: [Table] = []
-        for metadata in state.tables {
-            let path = directory + "/" + StoreFile.table(metadata.number).name
-            do throws(StorageError) {
-                let file = try disk { () throws(FileIOError) in try fileSystem.open(path, .read) }
-                tables.append(try Table(file, metadata: metadata, store: state.store))
-            } catch {
-                report.losses.append(error.description)
-            }
-        }
-        // All are open before the first is read: a range delete hides entries of other tables.
-        for table in tables {
-            for block in 0..<table.blockCount { try read(table, block, hiddenBy: tables, target, &report) }
-        }
-        return state.applied
-    }
-
-    /// Reads one block. A bad one is a loss; an error of the new store ends the salvage.
-    private static func read(
-        _ table: Table, _ block: Int, hiddenBy tables: [Table], _ target: Target, _ report: inout SalvageReport
-    ) throws(StorageError) {
-        var found: [(key: [UInt8], sequence: UInt64, isPut: Bool, value: [UInt8])] = []
-        do throws(StorageError) {
-            try StorageInspection.forEachEntry(of: table, block: block) { key, sequence, isPut, value in
-                found.append((key, sequence, isPut, [UInt8](value)))
-            }
-        } catch {
-            report.losses.append(error.description)
-        }
-        for entry in found {
-            report.entries += 1
-            let covered = entry.key.withUnsafeBytes { key in
-                tables.map { $0.rangeDeletes?.newest(over: key, upTo: SkipList.sequenceMax) ?? 0 }.max() ?? 0
-            }
-            if covered > entry.sequence { continue }
-            try entry.value.withRawBytes { (value) throws(StorageError) in
-                try target.add(entry.key, entry.sequence, entry.isPut, value)
-            }
-        }
-    }
-
-    private static func readHashLog(
-        _ directory: String, _ fileSystem: any FileSystem, _ target: Target, _ report: inout SalvageReport
-    ) throws(StorageError) -> LogPosition {
-        guard let checkpoint = try HashLogCheckpoint.read(directory: directory, fileSystem: fileSystem) else {
-            throw .missingFile(path: directory + "/" + HashLogCheckpoint.name)
-        }
-        target.plan(bytes: checkpoint.files.reduce(0) { $0 &+ $1.bytes }, upTo: checkpoint.applied)
-        target.lastSequence = checkpoint.lastSequence
-        for entry in checkpoint.files {
-            let file: FileState
-            do throws(StorageError) {
-                file = try HashLogStore.openFile(entry, directory, fileSystem, store: checkpoint.store, cutting: false)
-            } catch {
-                report.losses.append(error.description)
-                continue
-            }
-            var scanner = RecordScanner(file.data, end: file.bytes)
-            while true {
-                var failure: StorageError?
-                var isMore = false
-                do throws(StorageError) {
-                    isMore = try scanner.next { (_, header, record) throws(StorageError) in
-                        let none = UnsafeRawBufferPointer(start: nil, count: 0)
-                        do throws(StorageError) {
-                            try target.add(
-                                [UInt8](header.key(record)), file.data.sequence(header.timestamp),
-                                !header.isTombstone, header.value(record) ?? none)
-                        } catch {
-                            failure = error
-                        }
-                        report.entries += 1
-                    }
-                } catch {
-                    report.losses.append(error.description)
-                    isMore = scanner.skipToNextRecord()
-                }
-                if let failure { throw failure }
-                if !isMore { break }
-            }
-        }
-        return checkpoint.applied
     }
 
     /// Replays what a `wal` folder still holds, on top of the store.
@@ -318,16 +266,5 @@ public enum StorageSalvage {
                 try target.add(operation.key, sequence, operation.kind == .put, value)
             }
         }
-    }
-}
-
-extension RecordScanner {
-    /// Moves over damage to the next place where a whole good record begins; false when there is none.
-    fileprivate mutating func skipToNextRecord() -> Bool {
-        while advanceOneByte() {
-            var attempt = self
-            if (try? attempt.next { _, _, _ in }) == true { return true }
-        }
-        return false
     }
 }

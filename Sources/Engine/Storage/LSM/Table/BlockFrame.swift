@@ -56,9 +56,12 @@ enum BlockFrame {
         return trailer
     }
 
-    /// - Parameter head: the trailer's first four bytes.
+    /// - Parameters:
+    ///   - head: the trailer's first four bytes.
+    ///   - earlier: the CRC-32C of the block's first bytes, if `block` holds only the rest.
     static func checksum(
-        _ block: UnsafeRawBufferPointer, _ head: UInt32, _ identity: TableIdentity, _ offset: UInt64
+        _ block: UnsafeRawBufferPointer, _ head: UInt32, _ identity: TableIdentity, _ offset: UInt64,
+        after earlier: UInt32 = 0
     ) -> UInt32 {
         // On the stack: this runs for every block that is read.
         withUnsafeTemporaryAllocation(byteCount: contextBytes, alignment: 4) { context in
@@ -67,7 +70,7 @@ enum BlockFrame {
             context.storeBytes(of: identity.number.littleEndian, toByteOffset: 12, as: UInt64.self)
             context.storeBytes(of: offset.littleEndian, toByteOffset: 20, as: UInt64.self)
             return strata_crc32c(
-                strata_crc32c(0, block.baseAddress, block.count), context.baseAddress, contextBytes)
+                strata_crc32c(earlier, block.baseAddress, block.count), context.baseAddress, contextBytes)
         }
     }
 

@@ -1,0 +1,14 @@
+// A coordinator refuses a store that has offsets without their group. A salvage may leave such a store, so it gets an
+// empty group for them. The members then join again.
+package import Storage
+
+/// Mends the salvaged store of a coordinator.
+package final class CoordinatorMender: SalvageMender {
+    package init() {}
+
+    package func note(value: UnsafeRawBufferPointer) {}
+
+    package func missingRows(in store: any KeyValueStore) throws(StorageError) -> WriteBatch {
+        try GroupStore.missingGroups(in: store)
+    }
+}
