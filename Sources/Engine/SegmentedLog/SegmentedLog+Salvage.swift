@@ -1,7 +1,6 @@
-// Copies the frames of a damaged log into a new log, up to the first bad or missing frame. It runs only when an
-// operator has accepted the loss of the rest.
+// Copies the readable frames of a damaged log into a new log. It runs only when an operator has accepted the loss of
+// the rest, and never changes the damaged folder.
 public import FileIO
-import Synchronization
 
 extension SegmentedLog {
     /// Copies the good frames at the front of a damaged log.
@@ -11,39 +10,53 @@ extension SegmentedLog {
     public static func salvage(
         _ damaged: String, to directory: String, fileSystem: any FileSystem, options: Options = Options()
     ) throws(SegmentedLogError) -> SegmentedLog {
-        let names = try onDisk { () throws(FileIOError) in
-            try fileSystem.exists(damaged) ? try fileSystem.list(damaged) : []
-        }
+        let readable = try ReadableLog(in: damaged, fileSystem: fileSystem)
         let log = try open(directory: directory, fileSystem: fileSystem, options: options)
-        for stem in LogOpening.stems(names, suffix: ".log") {
-            guard try copy("\(damaged)/\(stem).log", into: log) else { break }
-        }
-        try log.sync()
-        try log.markEnd()
+        try readable.copy(through: readable.gaps.first.map { $0.entries.lowerBound - 1 } ?? .max, to: log)
         return log
     }
+}
 
-    /// - Returns: false when the segment does not continue the log, or ends with a frame that is bad.
-    private static func copy(_ path: String, into log: SegmentedLog) throws(SegmentedLogError) -> Bool {
-        let file = try onDisk { () throws(FileIOError) in try log.fileSystem.open(path, .read) }
-        let size = try onDisk { () throws(FileIOError) in try file.size() }
-        var scanner = SegmentScanner(file, end: size)
-        var end = log.state.withLock { $0.end }
-        while case .frame(let header) = try scanner.next() {
-            if header.kind == .syncMarker {
-                // A segment must continue its predecessor. The first may begin at any index, after a snapshot.
-                if scanner.framePosition == 0, LogEnd(stated: header) != end {
-                    guard end.lastIndex == 0 else { return false }
-                    try log.reset(to: header.index, term: header.term, nextOffset: header.baseOffset)
-                    end = LogEnd(stated: header)
-                }
-                continue
+extension ReadableLog {
+    /// Bytes appended at a time.
+    private static let batchBytes: Int = 1 << 20
+
+    /// Copies the entries through `last` into an empty log; durable on return. Entries without a payload take the
+    /// indexes and the offsets of lost ones, so each gap that is passed must be ``Gap/isBridgeable``.
+    /// - Parameter start: an entry after which the new log begins, for a log without records; nil copies from the head.
+    package func copy(
+        after start: (index: UInt64, term: UInt64)? = nil, through last: UInt64, to log: SegmentedLog
+    ) throws(SegmentedLogError) {
+        var end = start.map { LogEnd(lastIndex: $0.index, lastTerm: $0.term) } ?? head
+        if end != LogEnd() { try log.reset(to: end.lastIndex, term: end.lastTerm, nextOffset: end.nextOffset) }
+        var batch = FrameBatch()
+        // The cleaner expects records between a gap and the end of its segment. One batch goes into one segment.
+        var awaitsRecords = false
+        func add(_ frame: FrameBatch) throws(SegmentedLogError) {
+            let header = frame.header(0)
+            if let violation = end.advance(over: header) {
+                throw SegmentedLogError(.corruption, "the log does not continue its state: \(violation)", path: folder)
             }
-            guard end.advance(over: header) == nil else { return false }
-            var batch = FrameBatch()
-            scanner.withFrame { batch.append(verified: header, frame: $0) }
+            batch.append(contentsOf: frame)
+            if header.kind.takesOffsets { awaitsRecords = header.kind == .gap }
+            guard batch.byteCount >= Self.batchBytes, !awaitsRecords else { return }
             try log.append(batch, durability: .process)
+            batch = FrameBatch()
         }
-        return try SegmentRemainder(of: file, from: scanner.position, end: size, above: 0).dirtyEnd == nil
+        try forEachEntry(after: end.lastIndex, through: last) { (frame) throws(SegmentedLogError) in
+            let next = frame.header(0)
+            while end.lastIndex + 1 < next.index {
+                let offsets = end.lastIndex + 2 == next.index ? UInt32(clamping: next.baseOffset - end.nextOffset) : 0
+                var filler = FrameBatch()
+                filler.append(
+                    kind: offsets > 0 ? .gap : .noop, index: end.lastIndex + 1, term: max(end.lastTerm, 1),
+                    baseOffset: end.nextOffset, recordCount: offsets, payload: [])
+                try add(filler)
+            }
+            try add(frame)
+        }
+        if !batch.isEmpty { try log.append(batch, durability: .process) }
+        try log.sync()
+        try log.markEnd()
     }
 }
