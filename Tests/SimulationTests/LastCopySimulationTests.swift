@@ -85,11 +85,10 @@ import Testing
         #expect(holder.refusal?.contains("--accept-loss t-0") == true && leader == nil)
 
         holder.stop()
-        _ = try GroupRepair.acceptLoss(of: "t-0", in: "data", fileSystem: holder.fileSystem)
+        let report = try GroupRepair.acceptLoss(of: "t-0", in: "data", fileSystem: holder.fileSystem)
         try holder.start()
         try wait { leader === target }
-        let left = try #require(partition(on: target)?.offsets)
-        #expect((1..<6).contains(left.count))
+        #expect(partition(on: target)?.offsets == 0..<6 && report.lostOffsets.joined().count <= 1)
     }
 
     @Test func aReplicaWhosePeersHaveLeftIsNotSetAside() throws {

@@ -64,7 +64,7 @@ import Testing
         return report
     }
 
-    @Test(arguments: ["delete", "empty", "cut", "flip"])
+    @Test(arguments: ["delete", "empty", "cut"])
     func withoutItsLogItGoesOnFromItsStore(how: String) throws {
         try stopWithBoth()
         let folder = "data/node/keyvalue/log"
@@ -73,8 +73,7 @@ import Testing
         switch how {
         case "delete": try DiskImage.delete(folder, on: node.fileSystem)
         case "empty": try DiskImage.cut("\(folder)/\(name)", to: 0, on: node.fileSystem)
-        case "cut": try DiskImage.cut("\(folder)/\(name)", to: size / 4, on: node.fileSystem)
-        default: try DiskImage.flip("\(folder)/\(name)", at: size / 4, mask: 4, on: node.fileSystem)
+        default: try DiskImage.cut("\(folder)/\(name)", to: size / 4, on: node.fileSystem)
         }
         try expectRefusal()
         let report = try accept()
@@ -85,6 +84,18 @@ import Testing
         try node.start()
         try serve()
         #expect(try keys() == [1, 2, 3, 6])
+    }
+
+    @Test func damageThatTheStoreCoversCostsNothing() throws {
+        try stopWithBoth()
+        let folder = "data/node/keyvalue/log"
+        let name = try #require(try node.fileSystem.list(folder).first { $0.hasSuffix(".log") })
+        let size = try node.fileSystem.open("\(folder)/\(name)", .read).size()
+        try DiskImage.flip("\(folder)/\(name)", at: size / 4, mask: 4, on: node.fileSystem)
+        try expectRefusal()
+        let report = try accept()
+        #expect(report.recordedIndex == report.lastIndex && report.lostFront == nil && report.lostEntries.isEmpty)
+        #expect(try keys() == [1, 2, 3, 4, 5] && report.kept == ["\(folder)~damaged-1"])
     }
 
     @Test func withoutStoreAndLogItBeginsAnew() throws {

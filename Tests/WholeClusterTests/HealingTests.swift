@@ -294,8 +294,10 @@ private let second = SimulatedTime.second
         try write(10..<15, to: cluster)
         cluster.world.run(for: second)
         cluster.isolated = [ahead.member.id]
-        _ = try giveUp("keyvalue", on: emptied)
+        let copies = try giveUp("keyvalue", on: emptied)
         emptied.stop()
+        // The repair would put them back, and lose nothing.
+        for copy in copies { try DiskImage.delete(copy, on: emptied.fileSystem) }
         #expect(try GroupRepair.acceptLoss(ofRebuilt: "keyvalue", in: "data", fileSystem: emptied.fileSystem))
         for node in [old, emptied] { try node.start() }
         cluster.world.run(for: 5 * second)

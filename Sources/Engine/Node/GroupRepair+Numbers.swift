@@ -16,36 +16,27 @@ extension GroupRepair {
     static func cutLog(
         _ folder: String, of stem: String, initial: GroupMembership?, in directory: String,
         _ fileSystem: any FileSystem, change: (SegmentedLog) throws -> Void
-    ) throws(NodeError) -> SegmentedLog {
-        do {
-            var options = SegmentedLog.Options()
-            options.naming = .index
-            // Only opening finds the membership entries of a salvaged log.
-            let log = try SegmentedLog.open(directory: folder, fileSystem: fileSystem, options: options, floor: nil)
-            let members = MembershipFile(path: "\(directory)/node/raft/\(stem).members", fileSystem: fileSystem)
-            guard let base = try members.load() ?? initial.map({ (index: 0, membership: $0) }) else { return log }
-            let first = log.firstIndex
-            let last = try members.open(initial: base.membership, log: log).membership(asOf: log.lastIndex)
-            try members.store(index: log.lastIndex, membership: last)
-            try change(log)
-            if log.firstIndex == first { try members.store(index: base.index, membership: base.membership) }
-            try fitMembers(stem, in: directory, to: log, fileSystem)
-            return log
-        } catch {
-            switch error {
-            case let error as SegmentedLogError: throw .log(error)
-            case let error as StorageError: throw .storage(error)
-            case let error as FileIOError: throw .files(error)
-            default: throw .inconsistent("\(error)")
-            }
-        }
+    ) throws -> SegmentedLog {
+        var options = SegmentedLog.Options()
+        options.naming = .index
+        // Only opening finds the membership entries of a salvaged log.
+        let log = try SegmentedLog.open(directory: folder, fileSystem: fileSystem, options: options, floor: nil)
+        let members = MembershipFile(path: "\(directory)/node/raft/\(stem).members", fileSystem: fileSystem)
+        guard let base = try members.load() ?? initial.map({ (index: 0, membership: $0) }) else { return log }
+        let first = log.firstIndex
+        let last = try members.open(initial: base.membership, log: log).membership(asOf: log.lastIndex)
+        try members.store(index: log.lastIndex, membership: last)
+        try change(log)
+        if log.firstIndex == first { try members.store(index: base.index, membership: base.membership) }
+        try fitMembers(stem, in: directory, to: log, fileSystem)
+        return log
     }
 
     /// Moves a lone node's committed offsets of a partition back to its end, so that no group skips the new records.
     /// A coordinator that is damaged too is left as it is.
     static func lowerOffsets(
         of title: String, to end: UInt64, in directory: String, gaps: NumberGaps, _ fileSystem: any FileSystem
-    ) throws(NodeError) {
+    ) throws {
         let replicas = try ReplicaNames.all(in: directory, fileSystem: fileSystem)
         guard let repaired = replicas.first(where: { $0.title == title })?.partition else { return }
         for names in replicas where names.isCoordinator {
@@ -56,7 +47,7 @@ extension GroupRepair {
                 try StoppedStore(in: "\(directory)/\(names.title)", log: log, fileSystem: fileSystem)?
                     .reconcileGroups(of: group, epoch: 0) { $0 == repaired ? end : nil }
             }
-            _ = try settle(names.stem, in: directory, on: log, gaps: gaps, fileSystem: fileSystem)
+            try settle(names.stem, in: directory, on: log, gaps: gaps, fileSystem: fileSystem)
         }
     }
 

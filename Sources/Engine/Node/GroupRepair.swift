@@ -1,5 +1,5 @@
 // Lets a refused replica continue with its remaining data. It is meant only for data that no other node holds, and runs
-// only when an operator names the replica. The damaged log is kept. Blocks; the node must not be running.
+// only when an operator names the replica. The damaged files are kept. Blocks; the node must not be running.
 import Base
 import Broker
 package import Cluster
@@ -18,13 +18,24 @@ public enum GroupRepair {
         public var recordedIndex: UInt64
         /// The entries missing between the saved state and the log's start, if any.
         public internal(set) var lostFront: ClosedRange<UInt64>?
-        /// The offsets of a compacted partition whose cleaned records are known to be lost.
+        /// The damaged entries of the log that were skipped.
+        package internal(set) var lostEntries: [ClosedRange<UInt64>] = []
+        /// The offsets of a partition whose records are known to be lost.
         package internal(set) var lostOffsets: [Range<UInt64>] = []
+        /// The parts of a store that could not be read.
+        package internal(set) var lostRows: [String] = []
         /// Where damaged folders are kept.
         public internal(set) var kept: [String] = []
+        /// The folders that were set aside earlier, and from which the replica continues.
+        package internal(set) var usedCopies: [String] = []
+        /// Such folders that have more than the replica, but that only `Server recover` can use.
+        package internal(set) var unusedCopies: [String] = []
+        /// Whether the replica has peers, and has got its vote back.
+        package internal(set) var votesAgain: Bool = false
     }
 
-    /// Rebuilds a replica's log from the intact frames at its start.
+    /// Rebuilds a replica from all that is readable in its log and its store. If it was being rebuilt, that includes
+    /// the folders that were set aside.
     ///
     /// A missing hard state is derived from the log, which is safe only for a group's sole voter. Revisions and other
     /// counters jump ahead, by this machine's clock.
@@ -34,123 +45,109 @@ public enum GroupRepair {
     public static func acceptLoss(
         of name: String, in directory: String, engine: StorageEngineKind? = nil, fileSystem: any FileSystem
     ) throws(NodeError) -> Report {
-        try acceptLoss(of: name, in: directory, engine: engine, cluster: nil, fileSystem: fileSystem)
+        try repairing { try acceptLoss(ofOnly: name, in: directory, engine: engine, cluster: nil, fileSystem) }
     }
 
-    /// - Parameter cluster: as the node has stored it, if the node is its only voter.
+    /// Does what `storage repair --accept-loss` does: repairs a replica that has no peers, or lets one that is being
+    /// rebuilt take part in elections again.
+    /// - Parameter stored: the node and its cluster, as the node has stored them; nil if it belongs to none.
+    /// - Throws: ``NodeError/inconsistent(_:)`` for any other replica.
     package static func acceptLoss(
-        of name: String, in directory: String, engine: StorageEngineKind?, cluster: FormedCluster?,
-        fileSystem: any FileSystem
+        of name: String, on stored: (member: Member, cluster: FormedCluster)?, in directory: String,
+        engine: StorageEngineKind? = nil, fileSystem: any FileSystem
     ) throws(NodeError) -> Report {
+        try repairing {
+            guard let (member, cluster) = stored, cluster.membership.voters.count > 1 else {
+                return try acceptLoss(ofOnly: name, in: directory, engine: engine, cluster: stored?.cluster, fileSystem)
+            }
+            if let report = try acceptLoss(ofSingleReplica: name, on: member, of: cluster, in: directory, fileSystem) {
+                return report
+            }
+            if let report = try acceptLoss(ofRebuilt: name, of: cluster, in: directory, fileSystem) { return report }
+            let replica = "\(name) --data \(directory.shellWord)"
+            throw NodeError.inconsistent(
+                "the cluster has \(cluster.membership.voters.count) voters, and \(name) is not on this node alone: "
+                    + "start this node, and follow its log; to rebuild the replica from the others, run: Server "
+                    + "storage repair --rebuild \(replica); if a partition's other replicas never caught up, first "
+                    + "assign it to this node alone with Server topics reassign")
+        }
+    }
+
+    /// Repairs a replica that has no peers.
+    /// - Parameters:
+    ///   - cluster: as the node has stored it, if the node is its only voter.
+    ///   - members: of a partition that is on one node of a larger cluster.
+    private static func acceptLoss(
+        ofOnly name: String, in directory: String, engine: StorageEngineKind?, cluster: FormedCluster?,
+        members: ReplicaRemains.KnownMembers? = nil, _ fileSystem: any FileSystem
+    ) throws -> Report {
         try JournalRepair.settle(directory, fileSystem: fileSystem)
         let gaps = NumberGaps(unixMilliseconds: WallClock.unixMilliseconds())
-        if name == "keyvalue" {
-            return try acceptLoss(
-                ofStoreIn: "\(directory)/node/keyvalue", stem: "keyvalue", in: directory, engine: engine,
-                initial: cluster?.founding, gaps: gaps, fileSystem: fileSystem
-            ) { try $0.skipRevisions(gaps) }
-        }
-        if name == "controller" {
-            return try acceptLossOfController(in: directory, cluster: cluster, gaps: gaps, fileSystem: fileSystem)
-        }
         let names = try ReplicaNames.find(name, in: directory, fileSystem: fileSystem)
-        if names.isCoordinator {
-            return try acceptLoss(
-                ofStoreIn: "\(directory)/\(names.title)", stem: names.stem, in: directory, engine: .lsm, initial: nil,
-                gaps: gaps, fileSystem: fileSystem
-            ) { store in
-                if let group = names.group { try store.reconcileGroups(of: group, epoch: gaps.epoch) { _ in nil } }
-            }
+        let known = try members ?? cluster.map { try soleMember(of: names, in: $0, directory, fileSystem) }
+        if names.hasStore, !names.isCoordinator {
+            // Fails if the folders leave the engine open.
+            _ = try kindOfStore(in: "\(directory)/node/keyvalue", engine, fileSystem)
         }
-        let (log, kept, lost) = try salvageRecords(of: names, in: directory, fileSystem)
-        if cluster?.members.count == 1 {
+        try ReplicaRemains.finishInstall(of: names, in: directory, fileSystem)
+        let remains = try ReplicaRemains(of: names, in: directory, engine: engine, fileSystem: fileSystem)
+        let plan = try remains.requirePlan()
+        let report = try remains.carryOut(plan, members: known ?? ReplicaRemains.KnownMembers())
+        var log = try SegmentedLog.open(directory: remains.logFolder, fileSystem: fileSystem, options: names.logOptions)
+        if names.isController {
+            if plan.state != nil || cluster != nil { log = try skipNumbers(in: directory, cluster, gaps, fileSystem) }
+        } else if names.hasStore {
+            let kind = engine ?? remains.engine(of: plan) ?? .lsm
+            log = try skipNumbers(of: remains, kind, lost: report.lostEntries.first?.lowerBound, gaps)
+        } else if cluster?.members.count == 1 {
             try lowerOffsets(of: names.title, to: log.nextOffset, in: directory, gaps: gaps, fileSystem)
         }
-        var report = try settle(names.stem, in: directory, on: log, gaps: gaps, fileSystem: fileSystem)
-        if let kept { report.kept = [kept] }
-        report.lostOffsets = lost
+        try settle(names.stem, in: directory, on: log, gaps: gaps, fileSystem: fileSystem)
+        if names.isController { try forgetUnknownGroups(in: directory, fileSystem) }
         return report
     }
 
-    /// Returns a partition's log with its good frames, the folder where the damaged one is kept, and the offsets that
-    /// its base has lost.
-    private static func salvageRecords(
-        of names: ReplicaNames, in directory: String, _ fileSystem: any FileSystem
-    ) throws(NodeError) -> (log: SegmentedLog, kept: String?, lost: [Range<UInt64>]) {
-        let folder = "\(directory)/\(names.folder)"
-        let exists = try onDisk { () throws(FileIOError) in try fileSystem.exists(folder) }
-        do throws(SegmentedLogError) {
-            let kept = exists ? try DamagedFolder.keep(folder, fileSystem: fileSystem) : nil
-            let log =
-                if let kept {
-                    try SegmentedLog.salvage(kept, to: folder, fileSystem: fileSystem)
-                } else {
-                    try SegmentedLog.open(directory: folder, fileSystem: fileSystem, floor: nil)
-                }
-            let members = MembershipFile(path: "\(directory)/node/raft/\(names.stem).members", fileSystem: fileSystem)
-            let base = BaseFolder(folder, of: names.group, beside: members, on: fileSystem)
-            let lost = names.group == nil ? [] : try base.salvage(kept, before: log)
-            do throws(SegmentedLogError) {
-                try fitMembers(names.stem, in: directory, to: log, fileSystem)
-            } catch {
-                // Opening the replica rewrites a damaged membership file from the log, or reports it.
-                guard error.isDamage else { throw error }
-            }
-            return (log, kept, lost)
-        } catch {
-            throw .log(error)
-        }
+    /// The members of a group in a cluster with one voter.
+    private static func soleMember(
+        of names: ReplicaNames, in cluster: FormedCluster, _ directory: String, _ fileSystem: any FileSystem
+    ) throws -> ReplicaRemains.KnownMembers {
+        let topics = try ReplicaNames.controllerState(in: directory, founders: cluster.founders, fileSystem: fileSystem)
+        let partition = topics.partition(titled: names.title)
+        let isPlaced = partition?.replicas.isEmpty == false
+        let configuration = Configuration(
+            voters: cluster.membership.voters, learners: isPlaced ? [] : cluster.membership.learners)
+        let version = isPlaced ? partition?.version ?? 0 : cluster.membership.version
+        return ReplicaRemains.KnownMembers(
+            initial: partition?.initial ?? (names.group == nil ? cluster.founding : nil),
+            current: GroupMembership(configuration: configuration, version: version))
     }
 
     /// Repairs a partition of a larger cluster, if the controller gives it to one node and no other node is known to
     /// have its records. Returns nil, and changes nothing, for any other replica.
-    /// - Parameter founders: of the cluster, from which the controller's log computes the placement.
-    package static func acceptLoss(
-        ofSingleReplica name: String, on node: Member, founders: [Member], in directory: String,
-        fileSystem: any FileSystem
-    ) throws(NodeError) -> Report? {
+    private static func acceptLoss(
+        ofSingleReplica name: String, on node: Member, of cluster: FormedCluster, in directory: String,
+        _ fileSystem: any FileSystem
+    ) throws -> Report? {
         try JournalRepair.settle(directory, fileSystem: fileSystem)
-        let state = try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem)
+        let state = try ReplicaNames.controllerState(in: directory, founders: cluster.founders, fileSystem: fileSystem)
         guard let partition = state.partition(titled: name), partition.replicas.count == 1,
             partition.isHeld(by: node.id),
             !partition.founders.contains(where: { $0 != node.id && partition.isHeld(by: $0) })
         else { return nil }
-        let report = try acceptLoss(of: name, in: directory, fileSystem: fileSystem)
-        // If the partition came from another node, the lost entries may include those that made this one its voter.
-        let isLostSource = partition.leaving == [node.id] && report.recordedIndex > report.lastIndex
-        guard partition.leaving.isEmpty || isLostSource else { return report }
-        let stem = try ReplicaNames.find(name, in: directory, fileSystem: fileSystem).stem
         let alone = GroupMembership(configuration: Configuration(voters: [node.id]), version: partition.initial.version)
-        do throws(SegmentedLogError) {
-            try MembershipFile(path: "\(directory)/node/raft/\(stem).members", fileSystem: fileSystem)
-                .store(index: report.lastIndex, membership: alone)
-        } catch {
-            throw .log(error)
-        }
+        let report = try acceptLoss(
+            ofOnly: name, in: directory, engine: nil, cluster: nil,
+            members: ReplicaRemains.KnownMembers(initial: partition.initial, current: alone), fileSystem)
+        // If the partition came from another node, the lost entries may include those that made this one its voter.
+        let hasLost = report.recordedIndex > report.lastIndex || !report.lostEntries.isEmpty
+        guard partition.leaving.isEmpty || partition.leaving == [node.id] && hasLost else { return report }
+        let names = try ReplicaNames.find(name, in: directory, fileSystem: fileSystem)
+        // A coordinator's log may have been cut behind the last entry that was kept.
+        let log = try SegmentedLog.open(
+            directory: "\(directory)/\(names.folder)", fileSystem: fileSystem, options: names.logOptions)
+        try MembershipFile(path: "\(directory)/node/raft/\(names.stem).members", fileSystem: fileSystem)
+            .store(index: log.lastIndex, membership: alone)
         return report
-    }
-
-    /// Gives a replica its vote back, if it has none and its topic acknowledges records before they are synced. After a
-    /// power loss on a majority, no replica of such a topic can catch up with another. Returns whether it did so.
-    package static func acceptLoss(
-        ofUnsyncedRecords name: String, founders: [Member], in directory: String, fileSystem: any FileSystem
-    ) throws(NodeError) -> Bool {
-        try JournalRepair.settle(directory, fileSystem: fileSystem)
-        let state = try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem)
-        let topic = state.records.first { topic in topic.partitions.indices.contains { "\(topic.name)-\($0)" == name } }
-        guard let topic, topic.settings.flush != .sync else { return false }
-        let stem = try ReplicaNames.find(name, in: directory, fileSystem: fileSystem).stem
-        let path = "\(directory)/node/raft/\(stem).state"
-        do throws(SegmentedLogError) {
-            guard var record = try HardStateFile.read(path: path, fileSystem: fileSystem), record.isRecovering else {
-                return false
-            }
-            record.isRecovering = false
-            try HardStateFile.replace(path: path, with: record, fileSystem: fileSystem)
-            return true
-        } catch {
-            throw .log(error)
-        }
     }
 
     /// Moves the stored membership to the log's start if its index lies outside the log.
@@ -167,7 +164,7 @@ public enum GroupRepair {
     /// Updates the hard state to match the repaired log, and creates it if it is missing.
     static func settle(
         _ stem: String, in directory: String, on log: SegmentedLog, gaps: NumberGaps, fileSystem: any FileSystem
-    ) throws(NodeError) -> Report {
+    ) throws {
         let statePath = "\(directory)/node/raft/\(stem).state"
         let stored = try? HardStateFile.read(path: statePath, fileSystem: fileSystem)
         var record = stored ?? HardStateRecord()
@@ -176,14 +173,24 @@ public enum GroupRepair {
         record.commit = min(record.commit, log.lastIndex)
         record.isRecovering = false
         record.unsyncedIn = 0
-        let recorded = record.floor.index
         record.floor = log.durableEnd
-        do throws(SegmentedLogError) {
-            try HardStateFile.replace(path: statePath, with: record, fileSystem: fileSystem)
+        try HardStateFile.replace(path: statePath, with: record, fileSystem: fileSystem)
+    }
+
+    /// Runs a repair, and gives its error the type that the callers expect.
+    static func repairing<Value>(_ body: () throws -> Value) throws(NodeError) -> Value {
+        do {
+            return try body()
         } catch {
-            throw .log(error)
+            switch error {
+            case let error as NodeError: throw error
+            case let error as SegmentedLogError: throw .log(error)
+            case let error as StorageError: throw .storage(error)
+            case let error as FileIOError: throw .files(error)
+            case let error as SnapshotFailure: throw .snapshot(error)
+            default: throw .inconsistent("\(error)")
+            }
         }
-        return Report(lastIndex: log.lastIndex, recordedIndex: recorded)
     }
 }
 

@@ -40,6 +40,18 @@ struct LogOwner {
         return found.hasPrefix("strata log of ") && found.hasSuffix("\n") ? found : nil
     }
 
+    /// Writes the owner file; durable on return.
+    func store(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) {
+        try fileSystem.replaceFile("\(folder)/\(Self.fileName)", with: Array(line.utf8))
+    }
+
+    /// Removes a folder's owner file; durable on return.
+    static func remove(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) {
+        guard try fileSystem.exists("\(folder)/\(fileName)") else { return }
+        try fileSystem.remove("\(folder)/\(fileName)")
+        try fileSystem.syncDirectory(folder)
+    }
+
     /// Writes the owner file unless it is already correct.
     func note(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) {
         let path = "\(folder)/\(Self.fileName)"

@@ -7,6 +7,7 @@ import ConsumerGroups
 import FileIO
 import Raft
 import SegmentedLog
+import Storage
 
 /// The names of one replica on a node that is not running.
 struct ReplicaNames: Hashable, Sendable {
@@ -36,7 +37,19 @@ struct ReplicaNames: Hashable, Sendable {
     /// It coordinates consumer groups: its log is beside its store.
     var isCoordinator: Bool { title.hasPrefix(TopicRecord.consumerGroups + "-") }
 
-    private init(title: String, stem: String, group: GroupID, partition: TopicPartition) {
+    var isController: Bool { title == "controller" }
+    var hasStore: Bool { title == "keyvalue" || isCoordinator }
+    /// Its log is its data.
+    var holdsRecords: Bool { !isController && !hasStore }
+
+    var logOptions: SegmentedLog.Options {
+        var options = SegmentedLog.Options()
+        options.naming = holdsRecords ? .offset : .index
+        if isController { options.segmentBytes = ControllerSnapshots.segmentBytesMax }
+        return options
+    }
+
+    init(title: String, stem: String, group: GroupID, partition: TopicPartition? = nil) {
         self.init(title)
         self.stem = stem
         self.group = group
@@ -65,46 +78,15 @@ struct ReplicaNames: Hashable, Sendable {
         }
     }
 
-    /// Replays the controller's files, including entries that may never have been committed.
-    /// - Parameter applies: chooses the commands of the log that are replayed.
+    /// Replays what a repair would keep of the controller, including entries that may never have been committed.
+    /// - Returns: the state before any command, if the controller has lost its state.
     static func controllerState(
-        in directory: String, founders: [Member], fileSystem: any FileSystem,
-        applies: (ControllerCommand) -> Bool = { _ in true }
+        in directory: String, founders: [Member], fileSystem: any FileSystem
     ) throws(NodeError) -> ControllerState {
-        let folder = "\(directory)/node/controller"
-        var snapshot = ControllerSnapshot(ControllerState(founders: founders), at: SnapshotPoint())
-        guard try onDisk({ () throws(FileIOError) in try fileSystem.exists(folder) }) else { return snapshot.state }
-        let segments = try onDisk { () throws(FileIOError) in try fileSystem.list(folder) }
-        do throws(ControllerSnapshotError) {
-            if let stored = try ControllerSnapshot.load(beside: folder, fileSystem) { snapshot = stored }
-        } catch {
-            if case .unreadable(let error) = error { throw .files(error) }
-        }
-        var state = snapshot.state
-        for segment in segments.sorted() where segment.hasSuffix(".log") {
-            try replay("\(folder)/\(segment)", behind: snapshot.point.index, into: &state, fileSystem, applies)
-        }
-        return state
-    }
-
-    private static func replay(
-        _ path: String, behind index: UInt64, into state: inout ControllerState, _ fileSystem: any FileSystem,
-        _ applies: (ControllerCommand) -> Bool
-    ) throws(NodeError) {
-        let frames: [SegmentedLog.SegmentDump.Frame]
-        do throws(SegmentedLogError) {
-            frames = try SegmentedLog.dump(segment: path, fileSystem: fileSystem, limit: .max).frames
-        } catch {
-            throw .log(error)
-        }
-        let file = try onDisk { () throws(FileIOError) in try fileSystem.open(path, .read) }
-        for frame in frames where frame.header.kind == .command && frame.header.index > index {
-            let payload = try onDisk { () throws(FileIOError) in
-                try file.read(
-                    count: Int(frame.header.payloadCount), at: frame.position + UInt64(FrameHeader.byteCount))
-            }
-            guard let command = ControllerCommand(payload[...]), applies(command) else { continue }
-            _ = state.apply(command, at: frame.header.index)
+        try GroupRepair.repairing {
+            let remains = try ReplicaRemains(of: ReplicaNames("controller"), in: directory, fileSystem: fileSystem)
+            return try remains.bestPlan()?.controllerState(founders: founders)
+                ?? ControllerState(founders: founders)
         }
     }
 
@@ -113,8 +95,9 @@ struct ReplicaNames: Hashable, Sendable {
     static func find(
         _ name: String, in directory: String, fileSystem: any FileSystem
     ) throws(NodeError) -> ReplicaNames {
-        let numbered = try numbered(in: directory, fileSystem: fileSystem)
-        if let found = numbered.first(where: { $0.title == name || $0.stem == name }) { return found }
+        if ["keyvalue", "controller"].contains(name) { return ReplicaNames(name) }
+        let partitions = try all(in: directory, fileSystem: fileSystem)
+        if let found = partitions.first(where: { $0.title == name || $0.stem == name }) { return found }
         let names = ReplicaNames(name)
         let isHere = try onDisk { () throws(FileIOError) in
             for path in ["\(directory)/\(names.folder)", "\(directory)/node/raft/\(name).state"]
@@ -131,5 +114,26 @@ struct ReplicaNames: Hashable, Sendable {
                     + "the partition's number, as events-0")
         }
         return names
+    }
+}
+
+extension ReplicaRemains.Plan {
+    /// The controller's state at the plan's end.
+    func controllerState(founders: [Member]) throws -> ControllerState {
+        var result = state?.snapshot?.state ?? ControllerState(founders: founders)
+        try result.replay(log.readable, after: start.index, through: end.index) { _ in true }
+        return result
+    }
+}
+
+extension ControllerState {
+    /// Applies those readable commands in a range of the controller's log that `applies` chooses.
+    mutating func replay(
+        _ log: ReadableLog, after index: UInt64, through last: UInt64, applies: (ControllerCommand) -> Bool
+    ) throws {
+        try log.forEachEntry(after: index, through: last) { frame in
+            guard frame.header(0).kind == .command, let command = ControllerCommand(frame.payload(0)) else { return }
+            if applies(command) { _ = apply(command, at: frame.lastIndex) }
+        }
     }
 }

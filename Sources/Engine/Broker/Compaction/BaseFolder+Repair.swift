@@ -14,6 +14,11 @@ extension BaseFolder {
         }
     }
 
+    /// Records whether the folder has a base, after it has taken the place of another folder.
+    package func recordPresence() throws(SegmentedLogError) {
+        try onDisk { () throws(FileIOError) in try setEvidence(fileSystem.exists("\(path)/\(Self.manifestName)")) }
+    }
+
     /// Makes a base from the good blocks of a damaged folder, in front of the log that was salvaged from it. The
     /// offsets of lost records become holes.
     /// - Returns: the ranges of offsets whose cleaned records are known to be lost.

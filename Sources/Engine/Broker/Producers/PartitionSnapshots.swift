@@ -177,6 +177,17 @@ public final class PartitionSnapshots: SnapshotStore {
         return bytes.flatMap { ProducerTable(encoded: $0, for: group) }
     }
 
+    /// Copies the saved table of a damaged folder, if it is whole, to the log that was salvaged from that folder.
+    package static func copyTable(
+        from damaged: String, to log: SegmentedLog, of group: GroupID, _ fileSystem: any FileSystem
+    ) throws {
+        let file = folder(damaged, fileSystem).file
+        guard let bytes = try fileSystem.scrubFile(file, bytesMax: SnapshotFolder.fileBytesMax),
+            ProducerTable(encoded: bytes, for: group) != nil
+        else { return }
+        try fileSystem.replaceFile(folder(log.path, fileSystem).file, with: bytes)
+    }
+
     /// Removes a saved table that covers more than a restored log has. The table is then made from the log.
     package static func removeTable(ahead log: SegmentedLog, of group: GroupID, _ fileSystem: any FileSystem) throws {
         let file = folder(log.path, fileSystem).file

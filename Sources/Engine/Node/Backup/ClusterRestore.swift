@@ -56,6 +56,10 @@ public struct ClusterRestore {
         var title: String?
 
         var isCoordinator: Bool { isIndexed && title != nil }
+
+        func names(of id: GroupID) -> ReplicaNames {
+            title.map { ReplicaNames(title: $0, stem: stem, group: id) } ?? ReplicaNames(stem)
+        }
     }
 
     private static let copyBytes = 1 << 20
@@ -191,16 +195,17 @@ public struct ClusterRestore {
 
     /// Makes a group's state agree with the other groups, and with numbers that the old cluster gave out later.
     /// - Parameter ends: the next offset of each partition so far.
-    private func reconcile(_ id: GroupID, in place: Place, on log: SegmentedLog, ends: inout [GroupID: UInt64]) throws {
+    private func reconcile(
+        _ id: GroupID, in place: Place, on log: SegmentedLog, lost: UInt64?, ends: inout [GroupID: UInt64]
+    ) throws {
         let folder = "\(directory)/\(place.stateFolder)"
         if id == .controller {
             try state.store(beside: folder, fileSystem)
             try log.reset(to: state.point.index, term: state.point.term, nextOffset: log.nextOffset)
         } else if id == .keyValue {
-            try keys(in: folder, on: log)?.skipRevisions(gaps)
+            try store(in: folder, on: log).skipRevisions(gaps, lost: lost)
         } else if place.isCoordinator {
-            let store = try StoppedStore(in: folder, log: log, fileSystem: fileSystem)
-            try store?.reconcileGroups(of: id, epoch: gaps.epoch) { [ends] partition in
+            try store(in: folder, on: log).reconcileGroups(of: id, epoch: gaps.epoch) { [ends] partition in
                 // The coordinator itself drops the offsets of unknown topics. A partition without a log begins empty.
                 state.state.record(partition.topic).map { $0.group(of: partition.partition).flatMap { ends[$0] } ?? 0 }
             }
@@ -209,21 +214,22 @@ public struct ClusterRestore {
         }
     }
 
-    /// The store of the keys; nil if only a repair can open it.
-    private func keys(in folder: String, on log: SegmentedLog) throws -> StoppedStore? {
+    /// A group's store. It is created if it is missing, because the numbers of one that a node creates would not jump.
+    private func store(in folder: String, on log: SegmentedLog) throws -> StoppedStore {
         if let store = try StoppedStore(in: folder, log: log, fileSystem: fileSystem) { return store }
-        guard log.firstIndex == 1 else { return nil }
-        // Create the store here. Otherwise the node would rebuild it from this log, and its revisions would not jump.
         let kind = try GroupRepair.kindOfStore(in: folder, nil, fileSystem)
-        var kept: [String] = []
-        return StoppedStore(try GroupRepair.openStore(kind, "\(folder)/\(kind.rawValue)", &kept, fileSystem), log: log)
+        let created = try openStore(
+            kind: kind, directory: "\(folder)/\(kind.rawValue)", fileSystem: fileSystem, options: StoppedStore.options)
+        return StoppedStore(created, log: log)
     }
 
     /// Makes this node the only member of a group whose log is complete.
-    private func settle(
-        _ id: GroupID, in place: Place, on log: SegmentedLog, term: UInt64, ends: inout [GroupID: UInt64]
+    /// - Parameter lost: the first entry of the log that only stands in for a lost one.
+    func settle(
+        _ id: GroupID, in place: Place, on log: SegmentedLog, term: UInt64, lost: UInt64? = nil,
+        ends: inout [GroupID: UInt64]
     ) throws {
-        try reconcile(id, in: place, on: log, ends: &ends)
+        try reconcile(id, in: place, on: log, lost: lost, ends: &ends)
         _ = try log.markEnd()
         // The new membership applies from the log's end, which overrides older membership entries.
         try MembershipFile(path: "\(directory)/node/raft/\(place.stem).members", fileSystem: fileSystem)
@@ -279,7 +285,7 @@ public struct ClusterRestore {
     }
 
     /// Appends a no-op entry and syncs the log.
-    private func close(_ log: SegmentedLog, in term: UInt64) throws {
+    func close(_ log: SegmentedLog, in term: UInt64) throws {
         var end = FrameBatch()
         end.append(
             kind: .noop, index: log.lastIndex + 1, term: term, baseOffset: log.nextOffset, recordCount: 0, payload: [])
@@ -297,72 +303,5 @@ public struct ClusterRestore {
             position += UInt64(bytes.count)
         }
         try to.sync()
-    }
-
-    // MARK: survivors
-
-    /// Turns the folder of a node whose peers are permanently lost into a single-node cluster.
-    ///
-    /// Uncommitted local entries become committed, and entries that only the peers had are lost. May be repeated after
-    /// a failure.
-    /// - Parameters:
-    ///   - directory: the node's data folder. The node must not be running.
-    ///   - member: the surviving node.
-    ///   - founders: the members that the controller's log begins with.
-    ///   - clusterID: the new cluster's id, which must differ from the old one.
-    ///   - fileSystem: holds the data folder.
-    /// - Returns: the new membership, and the partitions that had no replica on this node.
-    public static func takeOver(
-        _ directory: String, member: Member, founders: [Member], clusterID: String, fileSystem: any FileSystem
-    ) throws -> (membership: ClusterMembership, lost: [String]) {
-        try takeOver(
-            directory, member: member, founders: founders, clusterID: clusterID,
-            unixMilliseconds: WallClock.unixMilliseconds(), fileSystem: fileSystem)
-    }
-
-    /// Takes a folder over at a given time, which decides where the counters go on.
-    package static func takeOver(
-        _ directory: String, member: Member, founders: [Member], clusterID: String, unixMilliseconds: Int64,
-        fileSystem: any FileSystem
-    ) throws -> (membership: ClusterMembership, lost: [String]) {
-        // What only a lost journal held is lost like the entries that only the peers had.
-        _ = try JournalRepair.acceptLoss(in: directory, fileSystem: fileSystem)
-        let takeover = ClusterRestore(
-            directory: directory, member: member, clusterID: clusterID,
-            controller: try lastState(in: directory, founders: founders, fileSystem),
-            unixMilliseconds: unixMilliseconds, fileSystem: fileSystem)
-        let registry = try GroupRegistry.open(directory: directory, mustExist: true, fileSystem: fileSystem)
-        var ends: [GroupID: UInt64] = [:]
-        var lost: [String] = []
-        for (id, place) in takeover.places {
-            guard registry.contains(place.stem) else {
-                lost.append(place.title ?? place.stem)
-                continue
-            }
-            let log = try takeover.open(place)
-            let record = try HardStateFile.read(
-                path: "\(directory)/node/raft/\(place.stem).state", fileSystem: fileSystem)
-            let term = max(record?.term ?? 0, log.lastTerm, 1)
-            try takeover.close(log, in: term)
-            // A later term than any in which this node has voted.
-            try takeover.settle(id, in: place, on: log, term: term + 1, ends: &ends)
-        }
-        return (takeover.membership, lost)
-    }
-
-    /// The controller's state after the last entry of a survivor's log.
-    static func lastState(
-        in directory: String, founders: [Member], _ fileSystem: any FileSystem
-    ) throws -> ControllerSnapshot {
-        let folder = "\(directory)/node/controller"
-        var options = SegmentedLog.Options()
-        options.naming = .index
-        options.segmentBytes = ControllerSnapshots.segmentBytesMax
-        let log = try SegmentedLog.open(directory: folder, fileSystem: fileSystem, options: options, floor: nil)
-        // The file is ahead of the log if an earlier attempt was interrupted.
-        let stored = (try? ControllerSnapshot.load(beside: folder, fileSystem))?.point ?? SnapshotPoint()
-        return ControllerSnapshot(
-            try ReplicaNames.controllerState(in: directory, founders: founders, fileSystem: fileSystem),
-            at: SnapshotPoint(index: max(log.lastIndex, stored.index), term: max(log.lastTerm, stored.term, 1)))
     }
 }

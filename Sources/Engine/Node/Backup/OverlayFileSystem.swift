@@ -1,6 +1,7 @@
 // A view of a disk that keeps all changes in memory. Logs and stores write when they are opened, so a tool that must
 // leave a data folder as it is opens them through this view. It never writes to the disk below, and takes no lock
-// there. Its memory grows with the bytes that differ from that disk. Blocks.
+// there. Its memory grows with the bytes that differ from that disk. A sector that the device can't read twice in a row
+// reads as zeros, so that it fails its checksum like any other damage. Blocks.
 package import FileIO
 import Synchronization
 
@@ -20,6 +21,11 @@ package final class OverlayFileSystem: FileSystem {
     /// The names that were opened, created or removed, by their folder.
     private let entries: Mutex<[[Substring]: [Substring: Entry]]> = Mutex([:])
 
+    private let unreadable: UnreadableSectors = UnreadableSectors()
+
+    /// Whether a read has met a sector that the device can't read.
+    package var hasMetBadSector: Bool { unreadable.wereMet.load(ordering: .relaxed) }
+
     /// - Parameter base: must not change while the view is in use.
     package init(over base: any FileSystem) { self.base = base }
 
@@ -30,7 +36,9 @@ package final class OverlayFileSystem: FileSystem {
         let content = isThere ? try content(of: path) : OverlayContent(origin: nil, size: 0)
         self[path] = .file(content)
         // Only an open file holds a descriptor, because a node may have more logs than descriptors.
-        let origin = try content.origin.map { origin throws(FileIOError) in try base.open(origin, .read) }
+        let origin = try content.origin.map { origin throws(FileIOError) in
+            OriginFile(file: try base.open(origin, .read), unreadable: unreadable)
+        }
         return OverlayFile(path: path, content: content, origin: origin)
     }
 
@@ -113,6 +121,40 @@ package final class OverlayFileSystem: FileSystem {
     }
 }
 
+private final class UnreadableSectors: Sendable {
+    let wereMet: Atomic<Bool> = Atomic(false)
+}
+
+/// A file on the disk below.
+private struct OriginFile: Sendable {
+    let file: any File
+    let unreadable: UnreadableSectors
+
+    /// Reads bytes that lie inside the file. After an error of the device, reads them again sector by sector.
+    func read(count: Int, at position: UInt64) throws(FileIOError) -> [UInt8] {
+        if let bytes = try attempt(count: count, at: position) { return bytes }
+        let sector = FileCaching.alignmentBytes
+        var bytes: [UInt8] = []
+        while bytes.count < count {
+            let start = position + UInt64(bytes.count)
+            let wanted = min(count - bytes.count, sector - Int(start % UInt64(sector)))
+            let found = try attempt(count: wanted, at: start)
+            if found == nil { unreadable.wereMet.store(true, ordering: .relaxed) }
+            bytes += (found ?? []) + repeatElement(0, count: wanted - (found?.count ?? 0))
+        }
+        return bytes
+    }
+
+    private func attempt(count: Int, at position: UInt64) throws(FileIOError) -> [UInt8]? {
+        do throws(FileIOError) {
+            return try file.read(count: count, at: position)
+        } catch {
+            guard error.reason == .device else { throw error }
+            return nil
+        }
+    }
+}
+
 /// The bytes of one file: changed pages, over the start of a file on the disk, over zeros.
 private final class OverlayContent: Sendable {
     private static let pageBytes: UInt64 = 4096
@@ -124,7 +166,7 @@ private final class OverlayContent: Sendable {
         /// Whole pages, by their position. Their bytes beyond `size` are zeros.
         var pages: [UInt64: [UInt8]] = [:]
 
-        func page(at start: UInt64, _ origin: (any File)?) throws(FileIOError) -> [UInt8] {
+        func page(at start: UInt64, _ origin: OriginFile?) throws(FileIOError) -> [UInt8] {
             if let page = pages[start] { return page }
             var page: [UInt8] = []
             if let origin, start < originBytes {
@@ -145,7 +187,7 @@ private final class OverlayContent: Sendable {
 
     var size: UInt64 { state.withLock { $0.size } }
 
-    func read(count: Int, at position: UInt64, _ origin: (any File)?) throws(FileIOError) -> [UInt8] {
+    func read(count: Int, at position: UInt64, _ origin: OriginFile?) throws(FileIOError) -> [UInt8] {
         let state = state.withLock { $0 }
         let end = min(position + UInt64(count), state.size)
         guard position < end else { return [] }
@@ -160,7 +202,7 @@ private final class OverlayContent: Sendable {
         return bytes
     }
 
-    func write(_ bytes: [UInt8], at position: UInt64, _ origin: (any File)?) throws(FileIOError) {
+    func write(_ bytes: [UInt8], at position: UInt64, _ origin: OriginFile?) throws(FileIOError) {
         guard !bytes.isEmpty else { return }
         let end = position + UInt64(bytes.count)
         try state.withLock { state throws(FileIOError) in
@@ -203,9 +245,9 @@ private final class OverlayFile: File {
     let path: String
     private let content: OverlayContent
     /// The content's file on the disk, open only for reading.
-    private let origin: (any File)?
+    private let origin: OriginFile?
 
-    init(path: String, content: OverlayContent, origin: (any File)?) {
+    init(path: String, content: OverlayContent, origin: OriginFile?) {
         self.path = path
         self.content = content
         self.origin = origin

@@ -21,7 +21,6 @@ package struct RecoveryPreview: Sendable {
 
     /// Records read from a coordinator's store at a time.
     private static let pageCount: Int = 4096
-    private static let readBytes: Int = 1 << 20
 
     /// The controller, the key-value store, the partitions, and then the coordinators.
     package private(set) var replicas: [Replica] = []
@@ -33,12 +32,14 @@ package struct RecoveryPreview: Sendable {
     package private(set) var coordinatorCount: Int = 0
     /// The consumer groups of the coordinators that are here, sorted.
     package private(set) var consumerGroups: [String] = []
-    /// One message for each damage that was found. Old segments and the store of the keys are not checked.
+    /// One message for each damage that was found.
     package private(set) var damage: [String] = []
+    /// The lines about the copies that the recovery would use, and about the entries and records that it would lose.
+    package private(set) var findings: [String] = []
 
     /// Reads a survivor's data folder. The parameters are those of `ClusterRestore.takeOver`.
     /// - Throws: if the controller or the registry can't be read. The recovery would then fail too.
-    /// - Complexity: reads the journal, the last segment of each log, and the coordinators' stores.
+    /// - Complexity: reads the journal, and every byte of each replica.
     package init(of directory: String, member: Member, founders: [Member], fileSystem: any FileSystem) throws {
         let overlay = OverlayFileSystem(over: fileSystem)
         if let found = try JournalRepair.acceptLoss(in: directory, fileSystem: overlay) {
@@ -56,7 +57,7 @@ package struct RecoveryPreview: Sendable {
                 continue
             }
             do {
-                try add(id, at: place, with: takeover.open(place), in: directory, overlay)
+                try add(ReplicaRemains(of: place.names(of: id), in: directory, fileSystem: overlay))
             } catch {
                 damage.append("\(title) can't be read: \(error)")
             }
@@ -64,48 +65,52 @@ package struct RecoveryPreview: Sendable {
         consumerGroups.sort()
     }
 
-    private mutating func add(
-        _ id: GroupID, at place: ClusterRestore.Place, with log: SegmentedLog, in directory: String,
-        _ overlay: OverlayFileSystem
-    ) throws {
-        let title = place.title ?? place.stem
+    private mutating func add(_ remains: ReplicaRemains) throws {
+        let (plan, title) = (try remains.requirePlan(), remains.names.title)
         replicas.append(
             Replica(
-                title: title, lastIndex: log.lastIndex, lastTerm: log.lastTerm,
-                nextOffset: place.isIndexed ? nil : log.nextOffset))
-        let record = try HardStateFile.read(path: "\(directory)/node/raft/\(place.stem).state", fileSystem: overlay)
-        if let durable = record?.floor.index, durable > log.lastIndex {
-            damage.append("\(title) ends at entry \(log.lastIndex), yet it had the entries up to \(durable)")
+                title: title, lastIndex: plan.end.index, lastTerm: plan.end.term,
+                nextOffset: remains.names.holdsRecords ? plan.nextOffset : nil))
+        let report = try remains.report(of: plan)
+        findings += report.findings(about: title)
+        if report.recordedIndex > report.lastIndex {
+            damage.append(
+                "\(title) ends at entry \(report.lastIndex), yet it had the entries up to \(report.recordedIndex)")
+        } else if remains.record?.isRecovering == true, plan.copies.isEmpty {
+            damage.append("\(title) has not caught up with its peers")
         }
-        if place.isCoordinator {
-            consumerGroups += try Self.consumerGroups(of: id, in: "\(directory)/\(place.stateFolder)", log, overlay)
+        if !plan.log.isWhole { damage.append("the log of \(title), \(plan.log.folder)") }
+        if plan.hasDamagedBase { damage.append("the cleaned records of \(title); the readable ones would be kept") }
+        for path in plan.state?.store?.damaged ?? [] {
+            damage.append("\(path) of \(title); its readable keys would be kept")
+        }
+        if remains.names.isCoordinator, let id = remains.names.group {
+            consumerGroups += try Self.consumerGroups(of: id, remains, plan)
         }
     }
 
-    /// The names of a coordinator's consumer groups after the last entry of its log.
+    /// The names of a coordinator's consumer groups at the end of a plan.
     private static func consumerGroups(
-        of id: GroupID, in folder: String, _ log: SegmentedLog, _ overlay: OverlayFileSystem
+        of id: GroupID, _ remains: ReplicaRemains, _ plan: ReplicaRemains.Plan
     ) throws -> [String] {
-        var options = StoreOptions()
-        options.lsm.memtableBytes = 4 << 20
-        options.lsm.memoryBudgetBytes = 16 << 20
-        let store = try openStore(
-            kind: .lsm, directory: "\(folder)/\(StorageEngineKind.lsm.rawValue)", fileSystem: overlay, options: options)
-        defer { store.close() }
-        guard log.firstIndex <= store.applied.index + 1 else {
-            throw SnapshotFailure("its store ends at entry \(store.applied.index), before its log begins")
+        let overlay = OverlayFileSystem(over: remains.fileSystem)
+        // The folder of a store that is salvaged or new exists only in the overlay.
+        var folder = remains.storeFolder(.lsm) + "~preview"
+        if let store = plan.state?.store {
+            if store.damaged.isEmpty {
+                folder = store.folder
+            } else {
+                _ = try remains.salvage(store, of: plan, to: folder, on: overlay)
+            }
         }
+        let store = try openStore(kind: .lsm, directory: folder, fileSystem: overlay, options: StoppedStore.options)
+        defer { store.close() }
         // The number serves only to route requests.
         let machine = GroupsMachine(coordinator: try Coordinator(number: 0, group: id, store: store, clock: { 0 }))
-        var next = store.applied.index + 1
-        while next <= log.lastIndex {
-            let frames = try log.read(from: next, through: log.lastIndex, maxBytes: readBytes)
-            guard !frames.isEmpty else { throw SnapshotFailure("entry \(next) is missing in \(log.path)") }
-            for (position, header) in frames.headers.enumerated() where header.kind == machine.frameKind {
-                _ = try machine.apply(CommittedEntry(header: header, payload: frames.payload(position)))
-            }
+        try plan.log.readable.forEachEntry(after: plan.start.index, through: plan.end.index) { frame in
+            guard frame.header(0).kind == machine.frameKind else { return }
+            _ = try machine.apply(CommittedEntry(header: frame.header(0), payload: frame.payload(0)))
             while store.needsBackpressure, try store.performMaintenance() {}
-            next = frames.lastIndex + 1
         }
         return try groupNames(in: store)
     }

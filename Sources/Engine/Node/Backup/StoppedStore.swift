@@ -12,6 +12,14 @@ import Storage
 struct StoppedStore {
     private static let readBytes = 1 << 20
 
+    /// For a store that a tool opens, which needs little memory.
+    static var options: StoreOptions {
+        var options = StoreOptions()
+        options.lsm.memtableBytes = 4 << 20
+        options.lsm.memoryBudgetBytes = 16 << 20
+        return options
+    }
+
     private let store: any KeyValueStore
     private let log: SegmentedLog
 
@@ -19,9 +27,7 @@ struct StoppedStore {
     /// - Returns: nil if the store is missing or damaged, or if the log does not continue it. The node reports that
     ///   when it starts.
     init?(in folder: String, log: SegmentedLog, fileSystem: any FileSystem) throws {
-        var options = StoreOptions()
-        options.lsm.memtableBytes = 4 << 20
-        options.lsm.memoryBudgetBytes = 16 << 20
+        let options = Self.options
         // After a change of the engine, the other engine's older store may still be there.
         var stores: [any KeyValueStore] = []
         for kind in StorageEngineKind.allCases where try fileSystem.exists("\(folder)/\(kind.rawValue)") {
@@ -49,10 +55,15 @@ struct StoppedStore {
 
     /// Makes the store's sequences, the revisions of the keys and the log's index jump, and closes the store. History
     /// begins behind the jump, so a watch from before is told that it missed changes.
-    func skipRevisions(_ gaps: NumberGaps) throws {
+    /// - Parameter lost: the first entry of the log that only stands in for a lost one.
+    func skipRevisions(_ gaps: NumberGaps, lost: UInt64? = nil) throws {
         defer { store.close() }
         // Entries after lost ones can't get their old revisions, and must not get those of other entries.
-        let front = lostFront
+        var front = lostFront
+        if front == nil, let lost, lost > store.applied.index {
+            try applyLog(to: KeyValueMachine(store: store, clock: { 0 }), through: lost - 1)
+            front = LogPosition(index: lost, term: log.term(at: lost) ?? 0)
+        }
         if let front { _ = try store.apply(jump(gaps), at: front) }
         try applyLog(to: KeyValueMachine(store: store, clock: { 0 }))
         let end = LogPosition(index: gaps.revision(after: nextPosition.index), term: nextPosition.term)
@@ -106,10 +117,11 @@ struct StoppedStore {
             index: max(log.lastIndex, store.applied.index + 1), term: max(log.lastTerm, store.applied.term, 1))
     }
 
-    private func applyLog(to machine: some StateMachine) throws {
+    private func applyLog(to machine: some StateMachine, through end: UInt64 = .max) throws {
         var next = store.applied.index + 1
-        while next <= log.lastIndex {
-            let frames = try log.read(from: next, through: log.lastIndex, maxBytes: Self.readBytes)
+        let last = min(end, log.lastIndex)
+        while next <= last {
+            let frames = try log.read(from: next, through: last, maxBytes: Self.readBytes)
             guard !frames.isEmpty else { throw SnapshotFailure("entry \(next) is missing in \(log.path)") }
             for (position, header) in frames.headers.enumerated() where header.kind == machine.frameKind {
                 _ = try machine.apply(CommittedEntry(header: header, payload: frames.payload(position)))

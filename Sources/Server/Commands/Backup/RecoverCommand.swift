@@ -20,6 +20,9 @@ package struct RecoverCommand: ParsableCommand {
             --accept-data-loss. It then changes nothing, and lists what the survivor has and what would be lost. \
             Recover the survivor with the most data, and never start another old member with its old data folder. If \
             you have a recent backup, restore it instead: see \(ProgramName.server) restore.
+
+            Damaged replicas keep all that is readable, and the damaged files are kept next to them. A replica that \
+            was being rebuilt continues from the files that it had set aside, if they have more than its new ones.
             """)
 
     @Option(help: "The survivor's data folder; the node must not be running.")
@@ -66,7 +69,9 @@ package struct RecoverCommand: ParsableCommand {
         let id = String(UInt64.random(in: 1 ... .max), radix: 16) + String(UInt64.random(in: 1 ... .max), radix: 16)
         do {
             let (membership, lost) = try ClusterRestore.takeOver(
-                data, member: member, founders: cluster.founders, clusterID: id, fileSystem: fileSystem)
+                data, member: member, founders: cluster.founders, clusterID: id,
+                unixMilliseconds: WallClock.unixMilliseconds(), fileSystem: fileSystem,
+                report: { StandardOutput.write($0) })
             try folder.adopt(FormedCluster(id: id, founders: [member], membership: membership))
             for partition in lost { StandardOutput.write("LOST: \(partition) had no replica here and begins empty") }
             StandardOutput.write(
@@ -97,7 +102,7 @@ package struct RecoverCommand: ParsableCommand {
             table.add([replica.title, "\(replica.lastTerm)", "\(replica.lastIndex)", offset])
         }
         StandardOutput.write(table)
-        var lines = preview.damage.map { "DAMAGED: \($0)" }
+        var lines = preview.damage.map { "DAMAGED: \($0)" } + preview.findings
         lines += preview.consumerGroups.map { "KEPT: the offsets of the consumer group \($0)" }
         lines.append(
             "LOST: every write after the last entries above, such as newer keys, records, offsets, topics and users")

@@ -117,16 +117,16 @@ struct StorageRepairCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "repair", abstract: "Repairs the files of a stopped node, or salvages a damaged store.",
         discussion: """
+            --accept-loss puts a replica back into service when no other node can rebuild it. A group's only replica \
+            keeps all that is readable in its store and its log, and the command lists the rest. The damaged files \
+            are kept next to the replica. A replica that is being rebuilt from peers gets its vote back. If the files \
+            that it has set aside have more than its new ones, they are put back, as far as they are whole.
+
+            --rebuild sets a replica's files aside, also if they can't be opened. At its next start, the node fetches \
+            the replica from its peers.
+
             --salvage copies the readable data of a damaged store to a new store, and leaves the damaged one \
-            unchanged. The new store can lack acknowledged writes. For a member of a cluster it is better to start \
-            with an empty folder and catch up from its peers.
-
-            --accept-loss puts a replica back into service when no other node can rebuild it. The replica continues \
-            with the entries before the damage in its log. The key-value group continues with the rest of its store \
-            and its log. The damaged files are kept next to the replica. If a replica can't vote because it has lost \
-            entries, it gets its vote back.
-
-            --rebuild sets a replica's files aside. At its next start, the node fetches the replica from its peers.
+            unchanged. It is for a store that no node runs with. For a node's keys, use --accept-loss keyvalue.
 
             --registry writes the list of the node's groups again.
             """)
@@ -214,65 +214,23 @@ struct StorageRepairCommand: ParsableCommand {
     }
 
     private func giveUp(_ name: String, _ data: String, _ disk: PosixFileSystem) throws {
-        guard let cluster = try DataFolder.storedMember(in: data, fileSystem: disk)?.cluster else {
+        guard let (member, cluster) = try DataFolder.storedMember(in: data, fileSystem: disk) else {
             throw CommandError.failed("\(data) belongs to no cluster; give the data folder of a member")
         }
-        for kept in try GroupRepair.giveUp(name, of: cluster, in: data, fileSystem: disk) {
+        for kept in try GroupRepair.giveUp(name, of: cluster, on: member.id, in: data, fileSystem: disk) {
             StandardOutput.write("the old files are now \(kept); the node deletes them if it needs the space")
         }
         StandardOutput.write("start this node, and \(name) is rebuilt from its peers")
     }
 
     private func accept(_ name: String, _ data: String, _ disk: PosixFileSystem) throws {
-        guard let report = try repair(name, data, disk) else {
-            StandardOutput.write("\(name) votes again, with the records that it has")
-            StandardOutput.write("start this node; repair another node only if the partition then has no leader")
-            return
+        let stored = try DataFolder.storedMember(in: data, fileSystem: disk)
+        guard try stored != nil || DataFolder.storedVoters(in: data, fileSystem: disk) <= 1 else {
+            throw CommandError.failed("this node was removed from its cluster, so its replicas are not used again")
         }
-        if let lost = report.lostFront {
-            StandardOutput.write(
-                "LOST: entries \(lost.lowerBound) to \(lost.upperBound) of \(name), "
-                    + "which its store had or should have had"
-            )
-        }
-        if report.recordedIndex > report.lastIndex {
-            StandardOutput.write(
-                "LOST: entries \(report.lastIndex + 1) to \(report.recordedIndex) of \(name), which were durable")
-        }
-        for lost in report.lostOffsets {
-            StandardOutput.write(
-                "LOST: the cleaned records at offsets \(lost.lowerBound) to \(lost.upperBound - 1) of \(name)")
-        }
-        for kept in report.kept { StandardOutput.write("the damaged data is kept as \(kept)") }
-        StandardOutput.write("\(name) continues after entry \(report.lastIndex)")
-    }
-
-    /// Repairs a replica that no other node can rebuild, and refuses any other.
-    /// - Returns: nil if the replica lacked only its vote.
-    private func repair(_ name: String, _ data: String, _ disk: PosixFileSystem) throws -> GroupRepair.Report? {
-        let voters = try DataFolder.storedVoters(in: data, fileSystem: disk)
-        if voters <= 1 {
-            return try GroupRepair.acceptLoss(
-                of: name, in: data, engine: engine.flatMap(StorageEngineKind.init(rawValue:)),
-                cluster: try DataFolder.storedMember(in: data, fileSystem: disk)?.cluster, fileSystem: disk)
-        }
-        if ["keyvalue", "controller"].contains(name) {
-            if try GroupRepair.acceptLoss(ofRebuilt: name, in: data, fileSystem: disk) { return nil }
-        } else if let (member, cluster) = try DataFolder.storedMember(in: data, fileSystem: disk) {
-            let founders = cluster.founders
-            let report = try GroupRepair.acceptLoss(
-                ofSingleReplica: name, on: member, founders: founders, in: data, fileSystem: disk)
-            if let report { return report }
-            if try GroupRepair.acceptLoss(ofUnsyncedRecords: name, founders: founders, in: data, fileSystem: disk) {
-                return nil
-            }
-            if try GroupRepair.acceptLoss(ofRebuilt: name, in: data, fileSystem: disk) { return nil }
-        }
-        throw CommandError.failed(
-            "the cluster has \(voters) voters, and \(name) is not on this node alone: start this node, and it rebuilds "
-                + "the replica from the others; if they have lost it too, restore one of them from a backup; if a "
-                + "partition's other replicas never caught up, first assign it to this node alone with "
-                + "\(ProgramName.server) topics reassign")
+        let report = try GroupRepair.acceptLoss(
+            of: name, on: stored, in: data, engine: engine.flatMap(StorageEngineKind.init(rawValue:)), fileSystem: disk)
+        for line in report.lines(about: name, in: data) { StandardOutput.write(line) }
     }
 
     private func save(_ salvage: String, _ to: String) throws {
@@ -282,8 +240,8 @@ struct StorageRepairCommand: ParsableCommand {
         for loss in report.losses { StandardOutput.write("lost: \(loss)") }
         if !report.losses.isEmpty {
             StandardOutput.write(
-                "if the new store is to hold a node's keys, put it in place and run \(ProgramName.server) storage "
-                    + "repair --accept-loss keyvalue before the node starts, so that no revision is given out twice")
+                "if the damaged store holds a node's keys, leave it in place and run \(ProgramName.server) storage "
+                    + "repair --accept-loss keyvalue instead, so that no revision is given out twice")
         }
         let losses = report.losses.isEmpty ? "nothing was unreadable" : "\(report.losses.count) places were unreadable"
         StandardOutput.write(

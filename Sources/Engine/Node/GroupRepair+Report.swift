@@ -1,0 +1,34 @@
+// Tells the operator what a repair has used, lost and kept. Each loss has a line of its own that begins with `LOST`.
+import Base
+
+extension GroupRepair.Report {
+    /// The lines about the data of the replica `name`; none if its own files were whole.
+    package func findings(about name: String) -> [String] {
+        var lines = usedCopies.map { "KEPT: \(name) continues from \($0), which was set aside and has more" }
+        if let lost = lostFront {
+            lines.append(
+                "LOST: entries \(lost.lowerBound) to \(lost.upperBound) of \(name), which its store had or should "
+                    + "have had")
+        }
+        lines += lostRows.map { "LOST: keys of \(name), which are now missing or have older values: \($0)" }
+        lines += lostEntries.map { "LOST: entries \($0.lowerBound) to \($0.upperBound) of \(name), which are damaged" }
+        if recordedIndex > lastIndex {
+            lines.append("LOST: entries \(lastIndex + 1) to \(recordedIndex) of \(name), which were durable")
+        }
+        lines += lostOffsets.map { "LOST: the records at offsets \($0.lowerBound) to \($0.upperBound - 1) of \(name)" }
+        return lines + kept.map { "the replaced files of \(name) are kept as \($0)" }
+    }
+
+    /// All that `storage repair --accept-loss` prints.
+    package func lines(about name: String, in directory: String) -> [String] {
+        guard votesAgain else { return findings(about: name) + ["\(name) continues after entry \(lastIndex)"] }
+        var lines = findings(about: name) + ["\(name) votes again, with the entries up to \(lastIndex)"]
+        if !unusedCopies.isEmpty {
+            lines.append(
+                "NOT USED: \(unusedCopies.joined(separator: " and ")) has newer data, but it can't go on beside other "
+                    + "replicas, because it is damaged or its members are unknown; to keep what is readable there, "
+                    + "stop all nodes now, and make a new cluster with: Server recover --data \(directory.shellWord)")
+        }
+        return lines + ["start this node; repair another node only if \(name) then has no leader"]
+    }
+}
