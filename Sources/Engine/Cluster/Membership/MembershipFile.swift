@@ -132,7 +132,7 @@ public struct MembershipFile: Sendable {
         guard let base = Self.decode(bytes) else {
             throw SegmentedLogError(
                 .corruption,
-                "the group's member list is damaged; restore the file, or remove this member and add it again",
+                "the group's member list is damaged",
                 path: path, offset: 0)
         }
         return base
