@@ -199,12 +199,12 @@ import Testing
         let names = (0..<2_000).map { String(repeating: "\($0)-", count: 30) }
             .filter { TransactionRun(on: run.cluster).coordinator(of: $0) == number }.prefix(40)
         for name in names { try run.commit(2, of: name) }
+        // These push the others out of the log.
+        for round in 0..<800 { try run.commit(UInt64(round % 3), of: "g") }
         run.pass(seconds: 2)
         run.stop()
         let (node, folder) = (run.nodes[0], "data/\(number.name)")
-        // This repair loses nothing. It moves all entries into the store.
-        _ = try GroupRepair.acceptLoss(of: number.name, in: "data", fileSystem: node.fileSystem)
-        let table = try #require(try run.files(in: "\(folder)/lsm", ".sst", on: node).last)
+        let table = try #require(try run.files(in: "\(folder)/lsm", ".sst", on: node).first)
         try DiskImage.flip(table, at: 30, mask: 1, on: node.fileSystem)
         if size == 1 {
             #expect(try run.acceptLoss(of: number.name, on: node).lostRows.count == 1)

@@ -115,6 +115,23 @@ import Testing
         #expect(try Set(run.nodes.map { try $0.node?.store?.stateHash() }).count == 1)
     }
 
+    @Test func aCopyThatNamesNoTopicWaitsForItsName() throws {
+        let run = try RepairRun(seed: 2)
+        try run.createTopic("t", ["flush": "os"])
+        try run.writeRecords()
+        run.stop()
+        for node in run.nodes { try run.giveUp("t-0", on: node) }
+        let (node, path) = (run.nodes[0], "data/t-0~damaged-1/owner")
+        try DiskImage.delete(path, on: node.fileSystem)
+        let lines = try run.acceptLoss(of: "t-0", on: node).findings(about: "t-0")
+        #expect(lines.count == 1 && lines[0].hasPrefix("NOT USED: data/t-0~damaged-1 has lost"), "\(lines)")
+        let owner = try #require(try run.nodes[1].fileSystem.readFile(path))
+        try node.fileSystem.replaceFile(path, with: owner)
+        #expect(try run.acceptLoss(of: "t-0", on: node).usedCopies == ["data/t-0~damaged-1"])
+        try run.cluster.heal()
+        #expect(try run.offsets() == allOffsets)
+    }
+
     @Test func aStoreWithHolesIsLeftToARecovery() throws {
         let run = try RepairRun(seed: 2)
         try run.writeKeys()

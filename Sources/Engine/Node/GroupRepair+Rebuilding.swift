@@ -159,11 +159,12 @@ extension GroupRepair {
             used = plan
         }
         if let best, used.map(best.isAhead) ?? true { report.unusedCopies = best.copies }
-        report.votesAgain = true
+        (report.votesAgain, report.unnamedCopies) = (true, remains.unnamedCopies)
+        let mayHoldMore = !report.unusedCopies.isEmpty || !report.unnamedCopies.isEmpty
         // After a power loss on a majority, no replica of a topic with unsynced records can catch up with another.
         let topic = topics.records.first { $0.partitions.contains { $0.group == names.group } }
         let isUnsynced = cluster != nil && (topic?.settings.flush ?? .sync) != .sync
-        if !report.usedCopies.isEmpty || isUnsynced && report.unusedCopies.isEmpty {
+        if !report.usedCopies.isEmpty || isUnsynced && !mayHoldMore {
             let log = try SegmentedLog.open(
                 directory: remains.logFolder, fileSystem: fileSystem, options: names.logOptions)
             let gaps = NumberGaps(unixMilliseconds: WallClock.unixMilliseconds())
@@ -174,7 +175,7 @@ extension GroupRepair {
         (record.unsyncedIn, record.floor) = (0, .none)
         try HardStateFile.replace(path: path, with: record, fileSystem: fileSystem)
         // While a copy holds data, an empty replica gets no vote.
-        let end = report.unusedCopies.isEmpty ? LogFloor.none : LogFloor(index: 1, term: 1)
+        let end = mayHoldMore ? LogFloor(index: 1, term: 1) : LogFloor.none
         try LostLog.store(end, in: remains.logFolder, fileSystem: fileSystem)
         return report
     }

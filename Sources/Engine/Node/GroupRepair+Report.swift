@@ -5,6 +5,11 @@ extension GroupRepair.Report {
     /// The lines about the data of the replica `name`; none if its own files were whole.
     package func findings(about name: String) -> [String] {
         var lines = usedCopies.map { "KEPT: \(name) continues from \($0), which was set aside and has more" }
+        for copy in unnamedCopies {
+            lines.append(
+                "NOT USED: \(copy) has lost its file `owner`, so it may belong to a deleted topic; if it belongs to "
+                    + "\(name), it needs that file from any replica of \(name) before a repair can use it")
+        }
         if let lost = lostFront {
             lines.append(
                 "LOST: entries \(lost.lowerBound) to \(lost.upperBound) of \(name), which its store had or should "

@@ -30,6 +30,8 @@ public enum GroupRepair {
         package internal(set) var usedCopies: [String] = []
         /// Such folders that have more than the replica, but that only `Server recover` can use.
         package internal(set) var unusedCopies: [String] = []
+        /// Such folders that are not used because they don't name their group.
+        package internal(set) var unnamedCopies: [String] = []
         /// Whether the replica has peers, and has got its vote back.
         package internal(set) var votesAgain: Bool = false
     }

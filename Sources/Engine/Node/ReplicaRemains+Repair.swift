@@ -63,6 +63,7 @@ extension ReplicaRemains {
         report.lostEntries = plan.lostEntries
         report.lostOffsets = plan.gaps.map(\.offsets).filter { !$0.isEmpty }
         report.usedCopies = plan.copies
+        report.unnamedCopies = unnamedCopies
         return report
     }
 
@@ -115,10 +116,11 @@ extension ReplicaRemains {
         if let bytes = try fileSystem.scrubFile(membersFile.path, bytesMax: 1 << 20) {
             try fileSystem.replaceFile(membersFile(in: logFolder).path, with: bytes)
         }
-        guard names.holdsRecords, let group = names.group,
-            try LogOwner.read(in: logFolder, OverlayFileSystem(over: fileSystem)) == nil
-        else { return }
-        try LogOwner(title: names.title, group: group, cluster: cluster ?? "unknown").store(in: logFolder, fileSystem)
+        guard names.holdsRecords, let group = names.group else { return }
+        // A node does not sync this file.
+        let owner = try LogOwner.read(in: logFolder, OverlayFileSystem(over: fileSystem))
+        let assumed = LogOwner(title: names.title, group: group, cluster: cluster ?? "unknown")
+        try (owner ?? assumed).store(in: logFolder, fileSystem)
     }
 
     /// Whether the plan's log is used without being copied.

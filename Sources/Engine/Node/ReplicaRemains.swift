@@ -83,6 +83,8 @@ struct ReplicaRemains {
     /// The replica's own comes first, and then the newest copy.
     private(set) var logs: [Log] = []
     private(set) var states: [State] = []
+    /// A partition's copies that are left out because they don't name their group.
+    private(set) var unnamedCopies: [String] = []
 
     /// - Parameter engine: nil reads the stores of all engines.
     init(
@@ -95,8 +97,14 @@ struct ReplicaRemains {
             guard error.isDamage || error.cause?.reason == .device else { throw error }
             record = nil
         }
-        let logCopies = try copies(of: logFolder).filter(isOfThisGroup)
+        let logCopies = try copies(of: logFolder)
         for folder in [logFolder] + logCopies {
+            // A partition's copy may be that of a deleted topic with the same name.
+            if folder != logFolder, names.holdsRecords {
+                let owner = try LogOwner.read(in: folder, OverlayFileSystem(over: fileSystem))
+                if owner == nil { unnamedCopies.append(folder) }
+                guard let owner, owner.group == names.group, owner.title == names.title else { continue }
+            }
             let found = try log(in: folder)
             logs.append(found)
             if names.isController, let state = try controllerState(in: folder) { states.append(state) }
@@ -136,13 +144,6 @@ struct ReplicaRemains {
     /// The copies of a replica that has caught up are stale.
     private func copies(of folder: String) throws -> [String] {
         record?.isRecovering == false ? [] : try DamagedFolder.copies(of: folder, fileSystem: fileSystem)
-    }
-
-    /// A partition's copy may be that of a deleted topic with the same name.
-    private func isOfThisGroup(_ copy: String) throws -> Bool {
-        guard names.holdsRecords else { return true }
-        guard let owner = try LogOwner.read(in: copy, OverlayFileSystem(over: fileSystem)) else { return false }
-        return owner.group == names.group && owner.title == names.title
     }
 
     private func log(in folder: String) throws -> Log {
