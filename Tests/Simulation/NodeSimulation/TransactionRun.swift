@@ -47,9 +47,11 @@ final class TransactionRun {
         try createCoordinators()
     }
 
-    func createTopics() throws {
-        try createTopic(Self.left.topic, partitions: 2)
-        try createTopic(Self.table.topic, ["cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"])
+    /// - Parameter replicas: of each partition; 0 for the usual number.
+    func createTopics(replicas: UInt32 = 0) throws {
+        try createTopic(Self.left.topic, partitions: 2, replicas: replicas)
+        try createTopic(
+            Self.table.topic, replicas: replicas, ["cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"])
     }
 
     /// The first request for a group creates the coordinators.
@@ -58,8 +60,11 @@ final class TransactionRun {
         try cluster.ask { $0.consumerGroups.setOffsets([offset], of: Self.group, completion: $1) }
     }
 
-    func createTopic(_ name: String, partitions count: UInt32 = 1, _ settings: [String: String] = [:]) throws {
-        let topic = NewTopic(name: name, partitions: count, settings: try CompactionRun.changes(settings))
+    func createTopic(
+        _ name: String, partitions count: UInt32 = 1, replicas: UInt32 = 0, _ settings: [String: String] = [:]
+    ) throws {
+        let topic = NewTopic(
+            name: name, partitions: count, replicationFactor: replicas, settings: try CompactionRun.changes(settings))
         try cluster.ask { $0.broker.createTopic(topic, ifNotExists: true, completion: $1) }
         let new = (0..<count).map { NamedPartition(topic: name, partition: $0) }
         partitions += new

@@ -21,17 +21,27 @@ struct ClusterPlan: CustomStringConvertible {
         case counters
         /// Large values, which push entries out of the log.
         case bulk
+        /// Commands and reads that need old keys from the store's files.
+        case cold
         case records, compaction, groups, transactions
     }
 
     enum Fault: String, CaseIterable {
         case crash, crashInWrite, powerCut, pause, cut, oneWayCut, loss
-        case diskStall, slowReads, slowFlush, fullDisk, damage, clock
+        case diskStall, slowReads, slowFlush, fullDisk, damage, readError, clock
     }
 
     /// What the operator does without a reason.
     enum Step: String, CaseIterable {
         case restart, add, remove, move, transfer
+    }
+
+    /// What has happened to the cluster before the faults begin.
+    enum Past: String, CaseIterable {
+        /// The partitions began with one replica.
+        case grown
+        /// Two of the three founders were replaced.
+        case replaced
     }
 
     /// How the run goes on after the healed cluster has been judged.
@@ -45,8 +55,12 @@ struct ClusterPlan: CustomStringConvertible {
     let faults: [Fault]
     let steps: [Step]
     let ending: Ending?
-    /// Whether all nodes but one may be damaged, and not only one.
-    let damagesMajority: Bool
+    let past: Past?
+    /// Whether damage, read errors and full disks strike several nodes at the same moment and in the same place.
+    /// Replicas apply the same entries together, so their faults come together too.
+    let strikesAlike: Bool
+    /// How many nodes may be damaged: one, a majority, or all.
+    let fragileCount: Int
     /// The size of each disk. The keys then take over half of it.
     let diskBytes: Int?
     let hasHistory: Bool
@@ -74,21 +88,32 @@ struct ClusterPlan: CustomStringConvertible {
         self.seed = seed
         size = one(of: 1, 3, 3, 3, 3, 3, 5)
         diskBytes = random.chance(0.08) ? 6 << 20 : nil
-        let loads = some(of: Load.allCases, 0.3)
+        strikesAlike = random.chance(0.3)
+        var (loads, faults) = (some(of: Load.allCases, 0.3), some(of: Fault.allCases, strikesAlike ? 0.1 : 0.25))
+        if strikesAlike {
+            let common: [Fault] = one(of: [.readError], [.damage], [.damage], [.readError, .damage], [.fullDisk])
+            faults = Fault.allCases.filter((faults + common).contains)
+            if !loads.contains(.cold), random.chance(0.7) { loads.append(.cold) }
+        }
         // The coordinators' files alone would fill a small disk.
-        self.loads = diskBytes == nil ? loads : loads.filter { [.reads, .counters, .records].contains($0) } + [.bulk]
-        let faults = some(of: Fault.allCases, 0.25)
-        self.faults = size > 1 ? faults : faults.filter { $0 != .damage }
-        damagesMajority = size == 3 && faults.contains(.damage) && random.chance(0.5)
+        let small: [Load] = [.reads, .counters, .cold, .records]
+        self.loads = diskBytes == nil ? loads : loads.filter(small.contains) + [.bulk]
+        self.faults = faults
+        let majority = size / 2 + 1
+        fragileCount = !faults.contains(.damage) ? 0 : strikesAlike ? one(of: majority, size) : one(of: 1, majority)
+        // An operator who removes the last whole replica is to blame for the loss.
         let steps = some(of: Step.allCases, 0.3)
-        self.steps = damagesMajority ? steps.filter { $0 == .restart || $0 == .transfer } : steps
+        self.steps = fragileCount >= majority ? steps.filter { $0 != .add && $0 != .remove } : steps
+        past =
+            size == 3 && diskBytes == nil && random.chance(fragileCount > 0 ? 0.4 : 0.1)
+            ? one(of: .grown, .replaced) : nil
         ending = diskBytes == nil && random.chance(0.2) ? one(of: .restore, .recover) : nil
         hasHistory = seed.isMultiple(of: 2) && diskBytes == nil && random.chance(0.5)
         hasLeases = random.chance(0.3)
         resends = random.chance(0.5)
         memtableBytes = one(of: 64, 64, 256) << 10
         segmentBytes = one(of: 16, 16, 64) << 10
-        logRetainedBytes = one(of: 32, 32, 256, 4096) << 10
+        logRetainedBytes = (strikesAlike ? one(of: 32, 32, 32, 4096) : one(of: 32, 32, 256, 4096)) << 10
         pace = one(of: 10, 20, 50) * SimulatedTime.millisecond
         faultTime = one(of: 4, 6, 10) * SimulatedTime.second
         isShortOfProcessors = random.chance(0.3)
@@ -116,6 +141,8 @@ struct ClusterPlan: CustomStringConvertible {
     func configure(_ options: inout Node.Options) {
         options.log.segmentBytes = segmentBytes
         options.storage.lsm.memtableBytes = memtableBytes
+        // This leaves nothing for the block cache.
+        if loads.contains(.cold) { options.storage.lsm.memoryBudgetBytes = memtableBytes }
         options.storage.hashLog.fileBytes = memtableBytes
         options.storage.hashLog.writeBufferBytes = memtableBytes / 4
     }
@@ -125,7 +152,7 @@ struct ClusterPlan: CustomStringConvertible {
         return "seed \(seed): \(size) nodes, \(seed.isMultiple(of: 2) ? "lsm" : "hashlog"), "
             + "\(logRetainedBytes >> 10) KiB of log\(diskBytes == nil ? "" : ", small disks")"
             + "\(memoryBytes.map { ", \($0 >> 10) KiB of memory" } ?? ""); loads: \(list(loads)); "
-            + "faults: \(list(faults))\(damagesMajority ? " (of a majority)" : ""); "
-            + "operator: \(list(steps)) \(ending?.rawValue ?? "")"
+            + "faults: \(list(faults))\(strikesAlike ? ", alike" : ""), \(fragileCount) fragile; "
+            + "operator: \(list(steps)) \(ending?.rawValue ?? "")\(past.map { "; past: \($0)" } ?? "")"
     }
 }

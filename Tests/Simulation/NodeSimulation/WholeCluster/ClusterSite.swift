@@ -47,6 +47,12 @@ final class ClusterSite {
         UInt64.random(in: range, using: &world.random) * SimulatedTime.millisecond
     }
 
+    /// Bytes that don't compress.
+    func noise(_ count: Int) -> [UInt8] {
+        var random = SeededRandom(seed: world.random.next())
+        return (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+    }
+
     /// The newest members that a running node knows.
     var membership: ClusterMembership? {
         running.compactMap { $0.node.node?.host.members.current }.max { $0.version < $1.version }

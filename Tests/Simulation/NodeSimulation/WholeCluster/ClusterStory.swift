@@ -8,12 +8,15 @@ final class ClusterStory {
     enum Repair: String, CaseIterable {
         case election, tornTail, snapshot, rebuild, scrubFinding, trimPastDamage, roomForSnapshot, clockWarning
         case rewrite, shortOfMemory, damagedTail, givenUp, acceptedLoss, replacement
+        /// A run has ended because no replica of a group was whole, and the operator was told so.
+        case noWholeReplica
     }
 
     /// The name of each kind of event that 200 runs together must have. Four are too rare for that.
     static let kinds: [String] =
         ClusterPlan.Load.allCases.map(\.rawValue) + ClusterPlan.Fault.allCases.map(\.rawValue)
         + ClusterPlan.Step.allCases.map(\.rawValue) + ClusterPlan.Ending.allCases.map(\.rawValue)
+        + ClusterPlan.Past.allCases.map(\.rawValue) + Nemesis.Variant.allCases.map(\.rawValue)
         + Repair.allCases.filter { ![.damagedTail, .givenUp, .acceptedLoss, .replacement].contains($0) }.map(\.rawValue)
     private static let wordings: [(String, Repair)] = [
         ("it is rebuilt from its peers", .rebuild), ("the scrub has found", .scrubFinding),

@@ -1,5 +1,6 @@
 // Asks each node for its health, as a load balancer does, and tries whether it can write and read a key. A node lies if
-// it calls itself healthy for long while it serves nothing, although others do or it has no others.
+// it calls itself healthy for long while it serves nothing, although others do or it has no others. A leader
+// lies if it does so while it commits nothing.
 import Cluster
 import KeyValue
 import Raft
@@ -15,6 +16,8 @@ final class HealthOracle {
     private let served: Mailbox<NodeID>
     /// Since when each node has called itself healthy without serving, and what all nodes have served meanwhile.
     private var doubts: [NodeID: (since: UInt64, servedCount: Int, epoch: Int)] = [:]
+    /// Since when each healthy leader has had entries after its commit index, and that index.
+    private var standstills: [NodeID: (since: UInt64, commitIndex: LogIndex)] = [:]
     private var nextProbe: UInt64 = 0
     private(set) var servedCount: Int = 0
 
@@ -30,6 +33,7 @@ final class HealthOracle {
         for (id, _) in served.drain() { (doubts[id], servedCount) = (nil, servedCount + 1) }
         doubts = doubts.filter { doubt in site.servers.contains { $0.id == doubt.key } }
         for server in site.servers {
+            watchCommits(of: server)
             // A node with a full disk says so in another field, and still serves reads and deletions.
             guard let health = server.health, health.isHealthy, health.disk == .enough else {
                 doubts[server.id] = nil
@@ -47,6 +51,17 @@ final class HealthOracle {
             }
             probe(server)
         }
+    }
+
+    private func watchCommits(of server: SimulatedServer) {
+        let before = standstills.removeValue(forKey: server.id)
+        guard let keys = server.node.node?.statuses.status(of: .keyValue), keys.role == .leader,
+            keys.lastIndex > keys.commitIndex, let health = server.health, health.isHealthy, health.disk == .enough
+        else { return }
+        let since = before.flatMap { $0.commitIndex == keys.commitIndex ? $0.since : nil } ?? site.world.now
+        standstills[server.id] = (since, keys.commitIndex)
+        guard site.world.now > since + Self.noticeTime else { return }
+        site.story.fail("a leader that can't commit is not healthy", "\(server.name) is: \(site.describe(.keyValue))")
     }
 
     private func probe(_ server: SimulatedServer) {

@@ -116,7 +116,7 @@ final class BulkLoad: SimulatedLoad {
     init(_ site: ClusterSite) throws {
         (self.site, stored) = (site, Mailbox(site.world))
         for number in 0..<(site.plan.diskBytes ?? 0) * 56 / 100 / 32_768 {
-            let (key, value) = (Array("ballast/\(1000 + number)".utf8), noise(32_768))
+            let (key, value) = (Array("ballast/\(1000 + number)".utf8), site.noise(32_768))
             _ = try site.cluster.ask { $0.keyValue.put(key: key, value: value, completion: $1) }
             site.world.run(for: 10 * SimulatedTime.millisecond)
         }
@@ -133,16 +133,62 @@ final class BulkLoad: SimulatedLoad {
     }
 
     private func put(bytes: Int, through keys: ReplicatedKeyValue?) {
-        keys?.put(key: Array("bulk/\(site.world.random.below(20))".utf8), value: noise(bytes)) { [stored] in
+        keys?.put(key: Array("bulk/\(site.world.random.below(20))".utf8), value: site.noise(bytes)) { [stored] in
             if case .success = $0 { stored.post(true) }
         }
     }
 
     func finish() {}
+}
 
-    /// Bytes that don't compress.
-    private func noise(_ count: Int) -> [UInt8] {
-        var random = SeededRandom(seed: site.world.random.next())
-        return (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+/// Uses keys that only the stores' files have. It increments values that are no numbers: each replica reads the value
+/// when it applies the command, and leaves it where it is. Other writes push the old entries out of the log.
+final class ColdLoad: SimulatedLoad {
+    private let site: ClusterSite
+    private let values: [[UInt8]]
+    /// Whether each read gave the value that was written.
+    private let answers: Mailbox<Bool>
+    private var readCount: Int = 0
+
+    init(_ site: ClusterSite) throws {
+        (self.site, values, answers) = (site, (0..<32).map { _ in site.noise(2_000) }, Mailbox(site.world))
+        for (number, value) in values.enumerated() {
+            _ = try site.cluster.ask { $0.keyValue.put(key: Self.key(number), value: value, completion: $1) }
+        }
+        site.world.run(for: 100 * SimulatedTime.millisecond)
+        for server in site.running { try server.node.node?.store?.flush() }
+    }
+
+    private static func key(_ number: Int) -> [UInt8] { Array("cold/\(number)".utf8) }
+
+    var progress: [String: Int] { ["the reader of old keys": readCount] }
+
+    func advance() {
+        for (isRight, _) in answers.drain() { note(isRight) }
+        guard let keys = site.pick(site.running)?.node.node?.keyValue else { return }
+        let number = site.world.random.below(values.count)
+        switch site.world.random.below(4) {
+        case 0: keys.write(.increment(key: Self.key(number), by: 1), session: nil) { _ in }
+        case 1:
+            keys.get(key: Self.key(number), consistency: .linearizable) { [answers, value = values[number]] in
+                if case .success(let found) = $0 { answers.post(found == value) }
+            }
+        case 2: keys.put(key: Array("warm/\(number)".utf8), value: site.noise(2_000)) { _ in }
+        default: break
+        }
+    }
+
+    func finish() throws {
+        for (number, value) in values.enumerated() {
+            let found = try site.cluster.ask {
+                $0.keyValue.get(key: Self.key(number), consistency: .linearizable, completion: $1)
+            }
+            note(found == value)
+        }
+    }
+
+    private func note(_ isRight: Bool) {
+        readCount += 1
+        if !isRight { site.story.fail("an old key keeps its value", "read \(readCount) gave another one") }
     }
 }

@@ -1,5 +1,5 @@
 // Breaks the cluster with the faults of the plan, and ends each after a while or when it is told to. Damage never ends:
-// the cluster must mend it. One replica of each group is never damaged.
+// the cluster must mend it, or call the operator if no replica of a group is whole.
 import Base
 import Cluster
 import FileIO
@@ -8,6 +8,11 @@ import SegmentedLog
 import SimulatedIO
 
 final class Nemesis {
+    /// The forms of faults that the story counts besides the faults themselves.
+    enum Variant: String, CaseIterable {
+        case damageAlike, readErrorAlike, fullDiskAlike, belowCache, eviction
+    }
+
     private struct Active {
         let fault: ClusterPlan.Fault
         let server: SimulatedServer
@@ -27,8 +32,11 @@ final class Nemesis {
     private var nextFault: UInt64 = 0
     /// Each group's members when a replica last ran. A node that has just started has not opened its partitions.
     private var members: [GroupID: [Configuration]] = [:]
-    /// The nodes whose files may be damaged, and those whose files were.
-    private let fragile: [NodeID]
+    private static let storeEndings: [String] = [".sst", ".data"]
+    /// The nodes whose files may be damaged, and those whose files were. The first damage chooses them, because the
+    /// founders may be gone by then.
+    private lazy var fragile: [NodeID] = site.servers.map(\.id).shuffled(using: &world.random)
+        .suffix(site.plan.fragileCount)
     private(set) var damaged: Set<NodeID> = []
     private var flips: [(node: NodeID, path: String, position: UInt64)] = []
     /// Whether a start has cut a flipped bit off as a torn write. No node can tell the two apart (decision 34).
@@ -42,7 +50,6 @@ final class Nemesis {
 
     init(_ site: ClusterSite) {
         self.site = site
-        fragile = site.servers.map(\.id).shuffled(using: &site.world.random).suffix(site.plan.damagesMajority ? 2 : 1)
         site.cluster.admits = { [unowned self] _, _, from, _ in !muted.contains(from) }
     }
 
@@ -52,6 +59,7 @@ final class Nemesis {
     /// Whether a fault explains the error with which a node's process has ended.
     func explains(_ failure: String) -> Bool {
         failure.contains("has no power")
+            || site.plan.faults.contains(.readError) && failure.contains("simulated fault")
             || site.plan.faults.contains(.fullDisk)
                 && ["No space left", "nearly full"].contains(where: failure.contains)
     }
@@ -120,16 +128,34 @@ final class Nemesis {
     private func begin(_ fault: ClusterPlan.Fault, at server: SimulatedServer, for duration: UInt64) throws {
         guard fault != .damage else { return try damage() }
         noteMembers()
-        for victim in fault == .powerCut ? site.servers : [server] where !has([fault], victim) {
+        var victims = fault == .powerCut ? site.servers : [server]
+        if site.plan.strikesAlike, fault == .readError || fault == .fullDisk {
+            victims = several(of: site.servers)
+            site.story.count(fault == .readError ? Variant.readErrorAlike : .fullDiskAlike)
+        }
+        // Each victim makes the same choices.
+        let choices = SeededRandom(seed: world.random.next())
+        for victim in victims where !has([fault], victim) {
             site.story.tell("\(fault) of \(victim.name)")
             site.story.count(fault)
-            let end = try inflict(fault, on: victim)
+            let end = try inflict(fault, on: victim, choices)
             active.append(Active(fault: fault, server: victim, until: world.now + duration, end: end))
         }
     }
 
+    /// All of these nodes, those that don't lead the keys, or as many as make a majority.
+    private func several(of servers: [SimulatedServer]) -> [SimulatedServer] {
+        switch world.random.below(3) {
+        case 0: servers
+        case 1: servers.filter { $0.node !== site.cluster.leader }
+        default: servers.shuffled(using: &world.random).suffix(site.servers.count / 2 + 1)
+        }
+    }
+
     /// Returns what ends the fault.
-    private func inflict(_ fault: ClusterPlan.Fault, on server: SimulatedServer) throws -> () -> Void {
+    private func inflict(_ fault: ClusterPlan.Fault, on server: SimulatedServer, _ choices: SeededRandom) throws -> ()
+        -> Void
+    {
         let (node, cluster, id) = (server.node, site.cluster, server.id)
         switch fault {
         case .crash, .powerCut, .damage:
@@ -160,7 +186,9 @@ final class Nemesis {
             server.flushesSlowly = true
             return { server.flushesSlowly = false }
         case .fullDisk:
-            return try fill(node.fileSystem)
+            return try fill(node.fileSystem, choices)
+        case .readError:
+            return failReads(of: node.fileSystem, choices)
         case .clock:
             node.setWallClock(aheadMilliseconds: site.pick([-3_600_000, -300, 300, 3_600_000]) ?? 0)
             return { [unowned self, begun = world.now] in
@@ -170,15 +198,27 @@ final class Nemesis {
         }
     }
 
+    /// Fails the next read, the next few, or all until the fault ends. The files stay whole.
+    private func failReads(of disk: SimulatedFileSystem, _ choices: SeededRandom) -> () -> Void {
+        var random = choices
+        let count = [1, 1, 3, .max][random.below(4)]
+        let reason: FileIOError.Reason = random.chance(0.7) ? .device : .other
+        let endings = [Self.storeEndings, Self.storeEndings, [".log"], [""]][random.below(4)]
+        site.story.tell("  \(count == .max ? "all" : "\(count)") reads of \(endings) fail: \(reason)")
+        disk.failReads(count, reason: reason, pathSuffixes: endings)
+        return { disk.failReads(0) }
+    }
+
     /// Leaves less free space than the disk's reserve, with the file of another program.
-    private func fill(_ disk: SimulatedFileSystem) throws -> () -> Void {
+    private func fill(_ disk: SimulatedFileSystem, _ choices: SeededRandom) throws -> () -> Void {
+        var random = choices
         guard (try? disk.exists("data")) == true else { return {} }
         let capacity = site.plan.diskBytes
         disk.capacityBytes = Self.ampleBytes
         let used = Self.ampleBytes - Int(try disk.space(at: "data")?.freeBytes ?? 0)
         let total = capacity ?? used + (8 << 20)
         disk.capacityBytes = total
-        let free = total / 20 * (30 + world.random.below(60)) / 100
+        let free = total / 20 * (30 + random.below(60)) / 100
         // A power cut may come in between, and the file may not survive one.
         try? disk.open("foreign", .createOrOpen).truncate(to: UInt64(max(total - used - free, 0)))
         return {
@@ -187,22 +227,62 @@ final class Nemesis {
         }
     }
 
-    /// Flips one bit of a table, of a segment, or of any other file.
+    /// Flips one bit of a table, of a segment, or of any other file. If faults strike alike, other nodes get the same
+    /// damage: in the same record if they have it, and otherwise in a file of the same kind.
     private func damage() throws {
-        guard let server = site.pick(site.servers.filter { fragile.contains($0.id) }), !has([.crashInWrite], server)
-        else { return }
-        let disk = server.node.fileSystem
-        let endings = site.pick([[".sst", ".data"], [".log"], [".log"], [""]]) ?? []
-        let paths = try Self.files(below: "data", on: disk).filter { path in endings.contains(where: path.hasSuffix) }
-        guard let path = site.pick(paths), let end = try disk.readFile(path)?.lastIndex(where: { $0 != 0 }) else {
-            return
+        let exposed = site.servers.filter { fragile.contains($0.id) && !has([.crashInWrite], $0) }
+        if site.chance(0.15) { evictCaches() }
+        let isAlike = site.plan.strikesAlike && site.chance(0.7)
+        let victims = isAlike ? several(of: exposed) : site.pick(exposed).map { [$0] } ?? []
+        let endings = site.pick([Self.storeEndings, [".log"], isAlike ? Self.storeEndings : [".log"], [""]]) ?? []
+        let isBelowCache = site.chance(0.3)
+        var (folder, record): (String, ArraySlice<UInt8>) = ("data", [])
+        for victim in victims {
+            // The nemesis's own reads must not meet the faults of the disk.
+            let disk = victim.node.fileSystem.copy(withFlaws: [])
+            let paths = try Self.files(below: folder, on: disk).filter { endings.contains(where: $0.hasSuffix) }
+            guard let (path, position) = try find(record, in: paths, on: disk) ?? anyByte(of: paths, on: disk) else {
+                continue
+            }
+            try victim.node.fileSystem.damage(
+                path, at: UInt64(position), mask: 1 << UInt8(world.random.below(8)), isBelowCache: isBelowCache,
+                mark: world.now)
+            damaged.insert(victim.id)
+            flips.append((victim.id, path, UInt64(position)))
+            site.story.tell("damage of \(victim.name): byte \(position) in \(path)\(isBelowCache ? ", cached" : "")")
+            site.story.count(ClusterPlan.Fault.damage)
+            if isBelowCache { site.story.count(Variant.belowCache) }
+            if !record.isEmpty { site.story.count(Variant.damageAlike) }
+            (folder, record) = (disk.directory(of: path), try disk.readFile(path)?[position...].prefix(16) ?? [])
         }
-        let position = UInt64(world.random.below(end + 1))
-        try disk.damage(path, at: position, mask: 1 << UInt8(world.random.below(8)))
-        damaged.insert(server.id)
-        flips.append((server.id, path, position))
-        site.story.tell("damage of \(server.name): byte \(position) of \(end + 1) in \(path)")
-        site.story.count(ClusterPlan.Fault.damage)
+    }
+
+    private func find(_ bytes: ArraySlice<UInt8>, in paths: [String], on disk: SimulatedFileSystem) throws -> (
+        String, Int
+    )? {
+        // Zeros would match in the unused end of any segment.
+        guard bytes.count(where: { $0 != 0 }) > 8 else { return nil }
+        for path in paths {
+            let content = try disk.readFile(path) ?? []
+            let found = content.indices.first { content[$0] == bytes.first && content[$0...].starts(with: bytes) }
+            if let found { return (path, found) }
+        }
+        return nil
+    }
+
+    private func anyByte(of paths: [String], on disk: SimulatedFileSystem) throws -> (String, Int)? {
+        guard let path = site.pick(paths), let end = try disk.readFile(path)?.lastIndex(where: { $0 != 0 }) else {
+            return nil
+        }
+        return (path, world.random.below(end + 1))
+    }
+
+    /// Lets every read see the damage on the devices.
+    func evictCaches() {
+        guard !damaged.isEmpty else { return }
+        site.story.tell("the page caches are dropped")
+        site.story.count(Variant.eviction)
+        for server in site.servers { server.node.fileSystem.evictCache() }
     }
 
     /// Reads a node's message about a torn write.
@@ -220,7 +300,7 @@ final class Nemesis {
     }
 
     private static func files(below path: String, on disk: SimulatedFileSystem) throws -> [String] {
-        guard let names = try? disk.list(path) else { return [path] }
+        guard let names = try? disk.list(path) else { return try disk.exists(path) ? [path] : [] }
         return try names.flatMap { try files(below: "\(path)/\($0)", on: disk) }
     }
 }

@@ -31,11 +31,13 @@ struct ReplicaJudge {
         where server.node.node?.host.members.current != membership || membership?.member(server.id) == nil {
             return "\(server.name) knows other members"
         }
+        return move ?? groups.lazy.compactMap { flaw(of: $0.id, named: $0.name, on: $0.holders) }.first
+    }
+
+    /// The first move that is under way; nil if there is none.
+    var move: String? {
         let topics = site.running.first?.node.node?.topics.records ?? []
-        if let moving = topics.first(where: { $0.partitions.contains(where: \.isMoving) }) {
-            return "a move of \(moving.name) does not end"
-        }
-        return groups.lazy.compactMap { flaw(of: $0.id, named: $0.name, on: $0.holders) }.first
+        return topics.first { $0.partitions.contains(where: \.isMoving) }.map { "a move of \($0.name) does not end" }
     }
 
     private var groups: [(id: GroupID, name: String, holders: [SimulatedServer])] {

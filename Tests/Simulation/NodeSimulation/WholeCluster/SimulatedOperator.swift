@@ -19,8 +19,8 @@ final class SimulatedOperator {
     /// Goes on beside the planned step, and in every phase.
     private var replacements: [Task] = []
     private var nextLook: UInt64 = 0
-    /// The nodes that have said so, by group.
-    private var withoutWholeReplica: [String: Set<NodeID>] = [:]
+    /// The groups of which a node has said that no replica is whole.
+    private(set) var givenUpForLost: Set<String> = []
     private var addedCount: Int = 0
     /// Whether the operator knows that no node with a replica is away, and so may accept a loss.
     var mayAcceptLoss: Bool = false
@@ -106,13 +106,10 @@ final class SimulatedOperator {
         }
     }
 
-    /// Whether all replicas of some group have asked for a backup. That takes damage to a majority of three.
-    var needsBackup: Bool { site.plan.damagesMajority && withoutWholeReplica.values.contains { $0.count == 3 } }
-
     /// Reads a message in a node's log.
     func read(_ message: String, of server: SimulatedServer) throws {
-        if message.contains("no intact replica is left"), let name = message.split(separator: " ").first {
-            withoutWholeReplica[String(name), default: []].insert(server.id)
+        if message.contains("a backup"), let name = message.split(whereSeparator: " :".contains).first {
+            givenUpForLost.insert(String(name))
         }
         guard try !giveUpReplica(namedIn: message, at: server), message.contains("has no leader"),
             let name = decide(on: "--accept-loss", in: message, at: server)
@@ -120,14 +117,14 @@ final class SimulatedOperator {
         story.tell("the operator accepts the loss in \(name) of \(server.name)")
         story.count(ClusterStory.Repair.acceptedLoss)
         hasAcceptedLoss = true
-        _ = try GroupRepair.acceptLoss(ofRebuilt: name, in: "data", fileSystem: server.node.fileSystem)
+        try server.repair { _ = try GroupRepair.acceptLoss(ofRebuilt: name, in: "data", fileSystem: $0) }
     }
 
     private func giveUpReplica(namedIn message: String, at server: SimulatedServer) throws -> Bool {
         guard let name = decide(on: "--rebuild", in: message, at: server) else { return false }
         story.tell("the operator gives up \(name) of \(server.name)")
         story.count(ClusterStory.Repair.givenUp)
-        _ = try GroupRepair.giveUp(name, of: server.node.formed, in: "data", fileSystem: server.node.fileSystem)
+        try server.repair { _ = try GroupRepair.giveUp(name, of: server.node.formed, in: "data", fileSystem: $0) }
         return true
     }
 
@@ -135,7 +132,9 @@ final class SimulatedOperator {
     private func decide(on flag: Substring, in message: String, at server: SimulatedServer) -> String? {
         guard mayAcceptLoss, let name = message.split(separator: " ").drop(while: { $0 != flag }).dropFirst().first
         else { return nil }
-        if nemesis.damaged.count < 2, !nemesis.hasFakedTornWrite {
+        if nemesis.damaged.isEmpty {
+            story.fail("errors that pass need no operator", message)
+        } else if nemesis.damaged.count < 2, !nemesis.hasFakedTornWrite {
             story.fail("one damaged node needs no operator", message)
         }
         decisionCount += 1
@@ -166,6 +165,28 @@ final class SimulatedOperator {
         }
         story.tell("the operator: \(step) \(server.name)")
         story.count(step)
+    }
+
+    /// Replaces a member that works, by the manual.
+    func beginReplacing(_ server: SimulatedServer) throws {
+        let (adding, removing) = (try addNode(), drainAndRemove(server))
+        var isAdded = false
+        task = {
+            if !isAdded { isAdded = try adding() }
+            return try isAdded && removing()
+        }
+    }
+
+    /// Gives each partition a replica on every node.
+    func spreadTopics() throws {
+        let names = site.servers.map(\.name)
+        for topic in site.running.first?.node.node?.topics.records ?? [] where !topic.isInternal {
+            let all = Dictionary(uniqueKeysWithValues: (0..<topic.partitionCount).map { ($0, Optional(names)) })
+            let refusals: [UInt32: RequestError] = try site.cluster.ask {
+                $0.broker.reassign(all, of: topic.name, keepsFactor: false, completion: $1)
+            }
+            if let refusal = refusals.values.first { throw refusal }
+        }
     }
 
     /// Moves a partition in one of the ways of Strata's tools and of Kafka's, or cancels all moves.

@@ -3,6 +3,7 @@
 import Cluster
 import Raft
 import ReplicatedStore
+import SimulatedIO
 import Storage
 import StrataNode
 import Synchronization
@@ -12,6 +13,8 @@ final class SimulatedServer {
     /// Nil while the node is down.
     private(set) var status: NodeStatusReader?
     var flushesSlowly: Bool = false
+    /// Whether the operator's command works on the files, and not the node.
+    private(set) var isInRepair: Bool = false
     private var snapshotsCounted: UInt64 = 0
 
     var name: String { node.member.name }
@@ -34,6 +37,14 @@ final class SimulatedServer {
     func drainSnapshots() -> Int {
         guard let received = node.node?.host.snapshotCounters.received else { return 0 }
         return Int(received - exchange(&snapshotsCounted, with: received))
+    }
+
+    /// Stops the node, and runs a command of the operator on its disk.
+    func repair(_ command: (SimulatedFileSystem) throws -> Void) rethrows {
+        node.stop()
+        isInRepair = true
+        defer { isInRepair = false }
+        try command(node.fileSystem)
     }
 
     private func begin() {

@@ -22,7 +22,7 @@ final class TopicLoads: SimulatedLoad {
     init(_ site: ClusterSite) throws {
         let loads = site.plan.loads
         (self.site, run) = (site, TransactionRun(on: site.cluster))
-        try run.createTopics()
+        try run.createTopics(replicas: site.plan.past == .grown ? 1 : 0)
         if loads.contains(.groups) || loads.contains(.transactions) { try run.createCoordinators() }
         if loads.contains(.transactions) { transactions = try TransactionWorkload(in: run) }
         if loads.contains(.groups) {

@@ -6,6 +6,8 @@
 //    The idle nodes must give their memory back.
 // 4. Some seeds then lose the cluster. The operator makes a new one by the manual, which must be as good.
 //
+// A run ends early if no replica of a group is whole, and a node has told the operator so.
+//
 // The second phase is that of TigerBeetle's simulator: while faults come and go, a later one often hides a standstill.
 import Base
 import Cluster
@@ -27,6 +29,7 @@ final class WholeClusterRun {
     private let keeper: SimulatedOperator
     private let health: HealthOracle
     private let memory: MemoryOracle
+    private let copies: CopyOracle
     private var loads: [any SimulatedLoad] = []
     /// Also the loads that have stopped, because the world may still call them back.
     private var begunLoads: [any SimulatedLoad] = []
@@ -60,10 +63,14 @@ final class WholeClusterRun {
         keeper = SimulatedOperator(site, nemesis: nemesis)
         health = HealthOracle(site)
         memory = MemoryOracle(site)
+        copies = CopyOracle(site)
     }
 
     private func go() throws {
+        guard try demandWholeReplicas() else { return }
         try beginLoads()
+        guard try liveThroughPast() else { return }
+        story.tell("PHASE: faults")
         try run(for: plan.faultTime) {
             try nemesis.advance()
             try keeper.advance(continues: true, begins: true)
@@ -79,6 +86,8 @@ final class WholeClusterRun {
         keeper.mayAcceptLoss = true
         let running = exchange(&loads, with: loads.filter { $0 is TopicLoads })
         guard try demandService() else { return }
+        // The scrub has read the devices, so this shows nothing new.
+        nemesis.evictCaches()
         if !mayHaveLostWrites { for load in running { try load.finish() } }
         loads = []
         guard try demandWholeReplicas(), try demand("an idle node gives its memory back", { memory.leftover }),
@@ -88,15 +97,30 @@ final class WholeClusterRun {
     }
 
     private func beginLoads() throws {
-        guard try demandWholeReplicas() else { return }
         if plan.loads.contains(.bulk) { loads.append(try BulkLoad(site)) }
+        if plan.loads.contains(.cold) { loads.append(try ColdLoad(site)) }
         if plan.loads.contains(.keyspace) { loads.append(try KeyspaceLoad(site, nemesis: nemesis)) }
         if plan.loads.contains(.counters) { loads.append(CounterLoad(site)) }
         if plan.loads.contains(.reads) { loads.append(ReadOracle(site)) }
         if plan.hasTopics { loads.append(try TopicLoads(site)) }
         begunLoads = loads
         for load in plan.loads { story.count(load) }
-        story.tell("PHASE: faults")
+    }
+
+    /// Moves the replicas away from where they began, while the loads run.
+    private func liveThroughPast() throws -> Bool {
+        guard let past = plan.past, past != .grown || plan.hasTopics else { return true }
+        story.count(past)
+        try run(for: 300 * SimulatedTime.millisecond) { false }
+        if past == .grown { try keeper.spreadTopics() }
+        for founder in past == .replaced ? site.servers.suffix(2) : [] {
+            try keeper.beginReplacing(founder)
+            guard try demand("the operator's step ends", { keeper.isIdle ? nil : "a founder is not replaced" }) else {
+                return false
+            }
+        }
+        try run(for: 300 * SimulatedTime.millisecond) { false }
+        return try demand("the operator's step ends") { ReplicaJudge(site: site).move }
     }
 
     /// Runs the loads until `step` returns true, or for `duration`. Returns whether it did.
@@ -104,6 +128,9 @@ final class WholeClusterRun {
     private func run(for duration: UInt64, probes: Bool = true, _ step: () throws -> Bool) throws -> Bool {
         let (end, decisions) = (world.now + duration, keeper.decisionCount)
         while world.now < end + UInt64(min(keeper.decisionCount - decisions, 4)) * Self.decisionTime {
+            copies.isSuspended = mayHaveLostWrites
+            copies.advance()
+            if keeper.mayAcceptLoss, needsBackup { return false }
             if try step() { return true }
             if mayHaveLostWrites {
                 for case let topics as TopicLoads in exchange(&loads, with: []) { topics.abandon() }
@@ -134,6 +161,20 @@ final class WholeClusterRun {
         }
     }
 
+    /// Whether a node has rightly said that no replica of a group is whole.
+    private var needsBackup: Bool { keeper.givenUpForLost.contains(where: copies.lacksWholeReplica) }
+
+    /// Notes why the run ends before the cluster has healed.
+    private func endUnhealed(_ promise: String, _ example: String) {
+        guard !needsBackup else {
+            story.tell("END: no replica is whole, and the operator knows it")
+            return story.count(ClusterStory.Repair.noWholeReplica)
+        }
+        let lost = copies.groupsWithoutWholeReplica
+        guard !lost.isEmpty else { return story.fail(promise, example) }
+        story.fail("the operator is called if no replica is whole", "\(lost): \(example)")
+    }
+
     private var progress: [String: Int] {
         loads.reduce(into: ["a client of any healthy node": health.servedCount]) {
             $0.merge($1.progress, uniquingKeysWith: +)
@@ -157,9 +198,8 @@ final class WholeClusterRun {
             return waiting.isEmpty && !health.hasDoubts
         }
         guard !waiting.isEmpty else { return true }
-        guard !keeper.needsBackup else { return false }
         let state = "\(site.describe(.keyValue)) | \(site.describe(.firstPartition))"
-        story.fail("each client makes progress with a majority", "\(waiting.keys.sorted()) made none: \(state)")
+        endUnhealed("each client makes progress with a majority", "\(waiting.keys.sorted()) made none: \(state)")
         return false
     }
 
@@ -173,7 +213,7 @@ final class WholeClusterRun {
             nextLook = world.now + 200 * SimulatedTime.millisecond
             return last == nil
         }
-        if !isKept, !keeper.needsBackup { story.fail(promise, last ?? "") }
+        if !isKept { endUnhealed(promise, last ?? "") }
         return isKept
     }
 
