@@ -104,6 +104,8 @@ final class SimulatedNode: HostEnvironment {
     private(set) var hasRun = false
     /// What the node reported, by kind.
     let reports = ReportBox()
+    /// The node's calls for its operator.
+    let advice: Mailbox<Advice>
     private var snapshotQueue: [SnapshotTask] = []
     private var chunkQueue: [SnapshotTask] = []
     private var chunksBusy = 0
@@ -129,6 +131,7 @@ final class SimulatedNode: HostEnvironment {
         self.formed = formed
         self.fileSystem = fileSystem
         self.cluster = cluster
+        advice = Mailbox(cluster.world)
     }
 
     var isUp: Bool { node != nil }
@@ -157,6 +160,7 @@ final class SimulatedNode: HostEnvironment {
             diagnostics: Diagnostics { [reports] in reports.add($0, $1()) },
             memory: MemoryBudget(totalBytes: cluster.memoryBytes), wake: { flag.set() }, takeTurn: { flag.set() })
         (self.inbox, unread) = (inbox, [])
+        inbox.diagnostics.observeAdvice { [advice] in advice.post($0) }
         if cluster.isShortOfProcessors { inbox.shortOfProcessorsUntil.store(.max, ordering: .relaxed) }
         executor = SimulatedExecutor()
         storageQueue = []

@@ -107,6 +107,8 @@ final class CopyOracle: @unchecked Sendable {
                 replica.isLogDamaged = group.snapshots?.isLogDamaged == true
                 if !group.core.isRecovering { replica.isRebuilding = false }
                 replicas[key] = replica
+                guard group.isDivergent, !isSuspended else { continue }
+                site.story.fail("no acknowledged write is lost", "the leader of \(name) lacks what \(server.name) has")
             }
         }
     }

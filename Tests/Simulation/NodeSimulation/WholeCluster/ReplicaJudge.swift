@@ -15,7 +15,9 @@ struct ReplicaJudge {
             guard let node = server.node.node, let health = server.health else { return "\(server.name) is down" }
             if let outage = node.statuses.outages.first { return "\(outage.name): \(site.describe(outage.group))" }
             let groups = node.host.groups.all
-            if let damaged = groups.first(where: { $0.damage != nil || $0.snapshots?.isLogDamaged == true })?.id {
+            if let damaged = groups.first(where: {
+                $0.damage != nil || $0.halt != nil || $0.snapshots?.isLogDamaged == true
+            })?.id {
                 return "\(damaged) is damaged on \(server.name): \(site.describe(damaged))"
             }
             if let why = health.problem ?? health.lag { return "\(server.name): \(why); \(site.describe(.keyValue))" }

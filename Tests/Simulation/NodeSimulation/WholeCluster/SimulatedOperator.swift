@@ -1,5 +1,5 @@
 // The operator of a simulated cluster, who restarts, adds, drains and removes nodes by the manual, one step at a time.
-// Nodes that have ended are started, as a supervisor would. Nothing is repaired unless a node's message says how.
+// Nodes that have ended are started, as a supervisor would. Nothing is repaired unless a node's advice says how.
 import Base
 import Broker
 import Cluster
@@ -20,7 +20,7 @@ final class SimulatedOperator {
     private var replacements: [Task] = []
     private var nextLook: UInt64 = 0
     /// The groups of which a node has said that no replica is whole.
-    private(set) var givenUpForLost: Set<String> = []
+    private(set) var reportedLost: Set<String> = []
     private var addedCount: Int = 0
     /// Whether the operator knows that no node with a replica is away, and so may accept a loss.
     var mayAcceptLoss: Bool = false
@@ -58,12 +58,8 @@ final class SimulatedOperator {
             if !nemesis.explains(failure) { story.fail("a node ends only if its disk fails", failure) }
             node.crash()
         }
-        for outage in node.node?.statuses.outages ?? [] where try obey(outage.reason, at: server) { return }
-        if server.health?.problem?.contains("restart this node") == true {
-            story.tell("the operator restarts \(server.name), as it asks")
-            node.crash()
-        }
-        guard !node.isUp, !nemesis.holdsDown(server) else { return }
+        try followAdvice(of: server)
+        guard !node.isUp, !nemesis.holdsDown(server), site.servers.contains(where: { $0 === server }) else { return }
         do {
             try node.start()
             story.tell("\(server.name) starts")
@@ -71,24 +67,64 @@ final class SimulatedOperator {
             story.tell("\(server.name) does not start: \(error)")
             // The end of the process gives its locks back.
             node.cutPower()
-            guard !nemesis.explains(error.description) else { return }
-            if try !obey(error.description, at: server) { story.fail("a refusal names its remedy", "\(error)") }
+            guard try !followAdvice(of: server), !nemesis.explains(error.description) else { return }
+            story.fail("a refusal names its remedy", "\(error)")
         }
     }
 
     // MARK: Repairs
 
-    /// Runs the command that a node's message names, with the node stopped. Returns false if it names none.
-    private func obey(_ message: String, at server: SimulatedServer) throws -> Bool {
-        if message.contains("remove this member") {
-            replace(server)
-            return true
+    /// Does what a node has asked for since the last look. Returns whether it has asked for anything.
+    @discardableResult private func followAdvice(of server: SimulatedServer) throws -> Bool {
+        let all = server.node.advice.drain().map(\.message)
+        for advice in all where advice.remedy != .startNodes && nemesis.damaged.isEmpty {
+            story.fail("errors that pass need no operator", "\(server.name) asks for \(advice)")
         }
-        if try giveUpReplica(namedIn: message, at: server) { return true }
-        guard message.contains("Server storage repair --registry") else { return false }
-        story.tell("the operator writes the registry of \(server.name) anew")
-        server.node.stop()
-        _ = try GroupRegistry.rebuild(directory: "data", fileSystem: server.node.fileSystem)
+        // A command stops the node. It asks again for whatever it still needs.
+        for advice in all where try follow(advice, at: server) { break }
+        return !all.isEmpty
+    }
+
+    /// Returns whether the node was stopped for it.
+    private func follow(_ advice: Advice, at server: SimulatedServer) throws -> Bool {
+        let name = advice.replica
+        switch advice.remedy {
+        case .startNodes:
+            // The supervisor starts all nodes anyway.
+            return false
+        case .recover,
+            .acceptLoss where site.servers.count == 1:
+            reportedLost.insert(name)
+            return false
+        case .restart:
+            story.tell("the operator restarts \(server.name), as it asks")
+            server.node.crash()
+        case .replaceMember:
+            replace(server)
+        case .rewriteRegistry:
+            story.tell("the operator writes the registry of \(server.name) anew")
+            try server.repair { _ = try GroupRegistry.rebuild(directory: "data", fileSystem: $0) }
+        case .rebuild:
+            guard decide(on: advice, at: server) else { return false }
+            story.count(ClusterStory.Repair.givenUp)
+            try server.repair { _ = try GroupRepair.giveUp(name, of: server.node.formed, in: "data", fileSystem: $0) }
+        case .acceptLoss:
+            guard decide(on: advice, at: server) else { return false }
+            story.count(ClusterStory.Repair.acceptedLoss)
+            hasAcceptedLoss = true
+            try server.repair { _ = try GroupRepair.acceptLoss(ofRebuilt: name, in: "data", fileSystem: $0) }
+        }
+        return true
+    }
+
+    /// Whether to follow advice that may lose data.
+    private func decide(on advice: Advice, at server: SimulatedServer) -> Bool {
+        guard mayAcceptLoss else { return false }
+        if nemesis.damaged.count < 2, !nemesis.hasFakedTornWrite {
+            story.fail("one damaged node needs no operator", "\(server.name) asks for \(advice)")
+        }
+        story.tell("the operator: \(advice.remedy) for \(advice.replica) of \(server.name)")
+        decisionCount += 1
         return true
     }
 
@@ -104,42 +140,6 @@ final class SimulatedOperator {
             }
             return false
         }
-    }
-
-    /// Reads a message in a node's log.
-    func read(_ message: String, of server: SimulatedServer) throws {
-        if message.contains("a backup"), let name = message.split(whereSeparator: " :".contains).first {
-            givenUpForLost.insert(String(name))
-        }
-        guard try !giveUpReplica(namedIn: message, at: server), message.contains("has no leader"),
-            let name = decide(on: "--accept-loss", in: message, at: server)
-        else { return }
-        story.tell("the operator accepts the loss in \(name) of \(server.name)")
-        story.count(ClusterStory.Repair.acceptedLoss)
-        hasAcceptedLoss = true
-        try server.repair { _ = try GroupRepair.acceptLoss(ofRebuilt: name, in: "data", fileSystem: $0) }
-    }
-
-    private func giveUpReplica(namedIn message: String, at server: SimulatedServer) throws -> Bool {
-        guard let name = decide(on: "--rebuild", in: message, at: server) else { return false }
-        story.tell("the operator gives up \(name) of \(server.name)")
-        story.count(ClusterStory.Repair.givenUp)
-        try server.repair { _ = try GroupRepair.giveUp(name, of: server.node.formed, in: "data", fileSystem: $0) }
-        return true
-    }
-
-    /// Stops the node if the message names a command with this flag, and returns the replica to run it on.
-    private func decide(on flag: Substring, in message: String, at server: SimulatedServer) -> String? {
-        guard mayAcceptLoss, let name = message.split(separator: " ").drop(while: { $0 != flag }).dropFirst().first
-        else { return nil }
-        if nemesis.damaged.isEmpty {
-            story.fail("errors that pass need no operator", message)
-        } else if nemesis.damaged.count < 2, !nemesis.hasFakedTornWrite {
-            story.fail("one damaged node needs no operator", message)
-        }
-        decisionCount += 1
-        server.node.stop()
-        return String(name)
     }
 
     // MARK: Planned steps

@@ -140,29 +140,25 @@ final class WholeClusterRun {
             memory.advance()
             world.run(for: plan.pace)
             for server in site.servers {
-                try readMessages(of: server)
+                readMessages(of: server)
                 story.count(ClusterStory.Repair.snapshot, times: server.drainSnapshots())
             }
         }
         return false
     }
 
-    private func readMessages(of server: SimulatedServer) throws {
+    private func readMessages(of server: SimulatedServer) {
         for (kind, text) in server.node.reports.drain() {
             story.note(kind, text, from: server.name)
             // The scrub leaves `owner` alone, because it can't tell damage from a folder in the wrong place.
             if text.contains("move each log back to its own folder") { isMended = false }
             if isMended, kind == .damagedReplica { story.fail("the scrub finds what a start finds", text) }
             if kind == .tornTail { nemesis.noteTornWrite(text, at: server) }
-            if text.contains("acknowledged writes are lost"), !mayHaveLostWrites {
-                story.fail("no acknowledged write is lost", text)
-            }
-            try keeper.read(text, of: server)
         }
     }
 
     /// Whether a node has rightly said that no replica of a group is whole.
-    private var needsBackup: Bool { keeper.givenUpForLost.contains(where: copies.lacksWholeReplica) }
+    private var needsBackup: Bool { keeper.reportedLost.contains(where: copies.lacksWholeReplica) }
 
     /// Notes why the run ends before the cluster has healed.
     private func endUnhealed(_ promise: String, _ example: String) {
@@ -242,7 +238,7 @@ final class WholeClusterRun {
     private func demandCleanStarts() throws -> Bool {
         let damaged = site.servers.filter { nemesis.damaged.contains($0.id) }
         guard !damaged.isEmpty else { return true }
-        for server in site.servers { try readMessages(of: server) }
+        for server in site.servers { readMessages(of: server) }
         story.tell("PHASE: the damaged nodes restart")
         isMended = true
         for server in damaged {
