@@ -47,7 +47,7 @@ extension SimulatedFileSystem {
 
     /// Calls `observer` on the thread of each such call. It may use this file system.
     package func observe(_ observer: (@Sendable (SimulatedEvent) -> Void)?) {
-        disk.observer.withLock { $0 = observer }
+        disk.observer.withLock { $0 = observer.map(SharedDisk.Observer.init) }
     }
 
     /// The damage that the device has at or below a path, whatever the cache shows.

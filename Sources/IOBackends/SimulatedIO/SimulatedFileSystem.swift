@@ -6,22 +6,27 @@ import Synchronization
 
 /// The state behind one simulated file system, shared with its handles.
 final class SharedDisk: Sendable {
+    /// A bare closure in a mutex is wrapped in two more thunks at each access, so its calls get ever deeper.
+    struct Observer: Sendable {
+        let note: @Sendable (SimulatedEvent) -> Void
+    }
+
     let state: Mutex<SimulatedDisk>
-    let observer: Mutex<(@Sendable (SimulatedEvent) -> Void)?> = Mutex(nil)
+    let observer: Mutex<Observer?> = Mutex(nil)
 
     init(_ disk: SimulatedDisk) {
         state = Mutex(disk)
     }
 
     /// Call it without the lock, because the observer may look at the disk.
-    func tell(_ event: SimulatedEvent) { observer.withLock { $0 }?(event) }
+    func tell(_ event: SimulatedEvent) { observer.withLock { $0 }?.note(event) }
 
     /// Tells of a change to a name, unless the name is missing or the power is gone.
     func announce(_ event: SimulatedEvent, at path: String) {
         guard let observer = observer.withLock({ $0 }),
             state.withLock({ $0.faults.changesLeft != 0 && $0.find(path) != nil })
         else { return }
-        observer(event)
+        observer.note(event)
     }
 
     func use<Result: Sendable>(
