@@ -395,7 +395,8 @@ final class TransactionRun {
         try #require(oracle.problems == [], sourceLocation: place)
         #expect(try stableOffset() == committed, sourceLocation: place)
         #expect(try openParts() == [], sourceLocation: place)
-        #expect(nodes.compactMap(\.refusal) == [], sourceLocation: place)
+        // A start may find a flipped bit in a log's `owner`. That replica stays closed until a peer has checked its own.
+        try wait("all replicas to open", seconds: 10, at: place) { nodes.allSatisfy { $0.refusal == nil } }
     }
 }
 
