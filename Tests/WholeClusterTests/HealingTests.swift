@@ -222,6 +222,11 @@ private let second = SimulatedTime.second
         try run.write(["lost"], to: TransactionRun.left)
         try restart(run, damaging: run.nodes.dropFirst())
         #expect(!run.world.run(for: 15 * second) { run.findLeader(of: TransactionRun.left) != nil })
+        #expect(hasSaid("Server storage repair --rebuild events-0 --data data", damaged))
+        #expect(try run.nodes.allSatisfy { try !$0.fileSystem.exists("data/events-0~damaged-1") })
+
+        #expect(try giveUp("events-0", on: damaged) == ["data/events-0~damaged-1"])
+        #expect(!run.world.run(for: 15 * second) { run.findLeader(of: TransactionRun.left) != nil })
         #expect(hasSaid("Server storage repair --accept-loss events-0 --data data", damaged))
 
         for node in [lagging, damaged] {
