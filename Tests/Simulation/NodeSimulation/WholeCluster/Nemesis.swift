@@ -79,7 +79,12 @@ final class Nemesis {
         let leader = site.servers.filter { $0.node === site.cluster.leader }
         guard let server = site.pick(isEnough ? broken : site.chance(0.3) ? leader : site.servers) else { return }
         let isLong = broken.isEmpty && site.servers.count > 1 && Self.lasting.contains(fault) && site.chance(0.4)
-        try begin(fault, at: server, for: site.milliseconds(isLong ? 3000...12000 : 50...1500))
+        let duration = site.milliseconds(isLong ? 3000...12000 : 50...1500)
+        guard site.plan.strikesAlike, fault == .readError || fault == .fullDisk else {
+            return try begin(fault, at: fault == .powerCut ? site.servers : [server], for: duration)
+        }
+        site.story.count(fault == .readError ? Variant.readErrorAlike : .fullDiskAlike)
+        try begin(fault, at: several(of: site.servers), for: duration)
     }
 
     /// Repairs all nodes but a minority of each group, and breaks those for good. Returns them.
@@ -103,7 +108,7 @@ final class Nemesis {
         end { fault in !broken.contains { $0 === fault.server } || !Self.lasting.contains(fault.fault) }
         let choices = site.plan.faults.filter(Self.lasting.contains)
         for server in broken where !has(Self.lasting, server) {
-            try begin(site.pick(choices) ?? .crash, at: server, for: 0)
+            try begin(site.pick(choices) ?? .crash, at: [server], for: 0)
         }
         return broken
     }
@@ -125,14 +130,9 @@ final class Nemesis {
         }
     }
 
-    private func begin(_ fault: ClusterPlan.Fault, at server: SimulatedServer, for duration: UInt64) throws {
+    private func begin(_ fault: ClusterPlan.Fault, at victims: [SimulatedServer], for duration: UInt64) throws {
         guard fault != .damage else { return try damage() }
         noteMembers()
-        var victims = fault == .powerCut ? site.servers : [server]
-        if site.plan.strikesAlike, fault == .readError || fault == .fullDisk {
-            victims = several(of: site.servers)
-            site.story.count(fault == .readError ? Variant.readErrorAlike : .fullDiskAlike)
-        }
         // Each victim makes the same choices.
         let choices = SeededRandom(seed: world.random.next())
         for victim in victims where !has([fault], victim) {
