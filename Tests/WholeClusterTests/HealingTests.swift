@@ -1,6 +1,5 @@
 // The repairs that the random runs need, each in a short story of its own.
 import Broker
-import Cluster
 import FileIO
 import GroupService
 import KeyValue
@@ -13,6 +12,7 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+@testable import Cluster
 @testable import NodeSimulation
 
 private let second = SimulatedTime.second
@@ -236,6 +236,29 @@ private let second = SimulatedTime.second
             try node.start()
         }
         #expect(try run.keys(of: TransactionRun.left).count == 20)
+    }
+
+    /// A store's files cover no entry after its last command, so this log can't be trimmed.
+    private func clusterWithoutCommands(size: Int) throws -> SimulatedCluster {
+        let cluster = try cluster(seed: 2, size: size)
+        try write(0..<1, to: cluster)
+        for node in cluster.nodes { node.stop() }
+        try cluster.heal()
+        try #require(cluster.world.run(for: 10 * second) { cluster.hasConverged })
+        cluster.world.run(for: second)
+        return cluster
+    }
+
+    @Test func aLogThatCanBeReadAgainCostsNoReplica() throws {
+        let cluster = try clusterWithoutCommands(size: 3)
+        let node = cluster.nodes[0]
+        node.fileSystem.failReads(.max, pathSuffixes: [".log"])
+        func hasSuspectedKeys() -> Bool { hasSaid("keyvalue: the scrub has found damage", node) }
+        try #require(cluster.world.run(for: 20 * second, until: hasSuspectedKeys))
+        node.fileSystem.failReads(0)
+        cluster.world.run(for: 20 * second)
+        #expect(!hasSaid("is rebuilt", node))
+        #expect(node.node?.host.groups[.keyValue]?.snapshots?.isLogDamaged == false)
     }
 
     private func giveUp(_ name: String, on node: SimulatedNode) throws -> [String] {

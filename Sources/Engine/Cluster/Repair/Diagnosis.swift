@@ -114,6 +114,7 @@ final class Diagnosis: HostPart {
             report(.logReadFailed, "the scrub can't check the replica, and tries again later: \(reason)", of: group)
         case .damagedLog(let reason) where mayTrim(group):
             trimLog(of: group, because: "the scrub has found damage: \(reason)")
+            self[group].nextCheck = now + max(Self.checkPauses.lowerBound, rest)
         case .damagedLog(let reason), .damagedState(let reason):
             mark(group, because: "the scrub has found damage: \(reason)")
             let age = min(now - self[group].markedAt, Self.checkPauses.upperBound)
@@ -121,6 +122,8 @@ final class Diagnosis: HostPart {
         case .whole:
             guard suspicions[group.id]?.group === group, group.evidence.isWhole(since: began) else { return }
             self[group].nextCheck = now + max(Self.checkPauses.lowerBound, now - began)
+            self[group].trim = nil
+            group.snapshots?.keepLog()
             if acquit(group) { return }
             self[group].nextCheck = now + max(Self.checkPauses.upperBound, rest)
         }
@@ -196,7 +199,7 @@ final class Diagnosis: HostPart {
             guard let group = groups[id] else { return nil }
             watchStop(of: group)
             watchTrim(of: group)
-            let isDoubted = self[group].isOpen || group.damage != nil && !group.isDivergent
+            let isDoubted = self[group].isOpen || self[group].trim != nil || group.damage != nil && !group.isDivergent
             if isDoubted, now >= self[group].nextCheck { scrubber.check(group) }
             return self[group].reopensFor.take().map { (id, $0) }
         }

@@ -183,6 +183,9 @@ final class GroupSnapshots {
         wake()
     }
 
+    /// Takes that order back, because the log has turned out to be whole.
+    func keepLog() { damagedThrough = 0 }
+
     var isLogDamaged: Bool { log.file.firstIndex <= damagedThrough }
 
     private func trimLog(of group: Group, into effects: inout SnapshotEffects) {
