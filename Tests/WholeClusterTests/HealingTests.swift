@@ -5,6 +5,7 @@ import GroupService
 import KeyValue
 import Raft
 import Records
+import SegmentedLog
 import SimulatedIO
 import Storage
 import StrataNode
@@ -259,6 +260,22 @@ private let second = SimulatedTime.second
         cluster.world.run(for: 20 * second)
         #expect(!hasSaid("is rebuilt", node))
         #expect(node.node?.host.groups[.keyValue]?.snapshots?.isLogDamaged == false)
+    }
+
+    @Test func aSingleNodeNamesTheRepairOfALogThatItCannotTrim() throws {
+        let cluster = try clusterWithoutCommands(size: 1)
+        let node = cluster.nodes[0]
+        let files = try DiskImage(of: "data/node/keyvalue/log", on: node.fileSystem).files
+        let (path, bytes) = try #require(files.filter { $0.key.hasSuffix(".log") }.max { $0.key < $1.key })
+        let end = try #require(bytes.lastIndex { $0 != 0 })
+        // A sync marker follows the last entry.
+        try node.fileSystem.damage(path, at: UInt64(end - FrameHeader.byteCount - 4), mask: 1)
+        cluster.world.run(for: 20 * second)
+        #expect(node.advice.drain().map(\.message) == [Advice(replica: "keyvalue", remedy: .acceptLoss)])
+        node.stop()
+        _ = try GroupRepair.acceptLoss(of: "keyvalue", in: "data", fileSystem: node.fileSystem)
+        try node.start()
+        try expectEqualKeys(cluster, count: 1)
     }
 
     private func giveUp(_ name: String, on node: SimulatedNode) throws -> [String] {

@@ -223,6 +223,13 @@ final class Diagnosis: HostPart {
         guard group.snapshots?.isLogDamaged == true else { return self[group].trim = nil }
         // The controller's state covers every entry, and it can't be rebuilt while the node runs.
         let canBeRebuilt = group.core.voters.count > 1 && group.id != .controller
-        if group.halt != nil || now >= due && canBeRebuilt { mark(group, because: reason) }
+        if group.halt != nil || now >= due && canBeRebuilt { return mark(group, because: reason) }
+        // While the disk is nearly full, the log may have the only copy of what the store could not flush.
+        guard now >= due, group.id != .controller, !context.diskBudget.isTight else { return }
+        self[group].trim = (reason, now + RepairCase.operatorDelay)
+        let name = context.callbacks.nameOfGroup(group.id)
+        let state = "no other replica has its log, which can't be trimmed past the damage before the next write"
+        report(.damagedReplica, "\(reason); \(state): \(context.callbacks.remedy(name, .acceptLoss))", of: group)
+        context.diagnostics.note(Advice(replica: name, remedy: .acceptLoss))
     }
 }
