@@ -278,6 +278,24 @@ private let second = SimulatedTime.second
         try expectEqualKeys(cluster, count: 1)
     }
 
+    @Test func aRebuiltFounderWakesALeaderThatCameLater() throws {
+        let run = try records(on: cluster(seed: 2, scrubs: false))
+        let grown = NamedPartition(topic: "grown", partition: 0)
+        try run.createTopic(grown.topic, replicas: 1)
+        let founder = try run.leader(of: grown)
+        let others = run.nodes.filter { $0 !== founder }
+        try run.place(grown, on: others + [founder])
+        try run.make(others[0], lead: grown)
+        try run.write(["k"], to: grown)
+        run.world.run(for: 10 * second)
+        let group = try #require(run.group(of: grown, on: founder))
+        try #require(others[0].node?.host.groups[group]?.core.isAsleep == true)
+        founder.post(.run { $0.reopen(group, .rebuilt, because: "the test says so") }, lane: .control)
+        run.world.run(for: 5 * second)
+        #expect(hasSaid("is rebuilt", founder))
+        #expect(run.status(of: grown, on: founder)?.lastIndex == run.status(of: grown, on: others[0])?.lastIndex)
+    }
+
     private func giveUp(_ name: String, on node: SimulatedNode) throws -> [String] {
         node.stop()
         let kept = try GroupRepair.giveUp(name, of: node.formed, in: "data", fileSystem: node.fileSystem)

@@ -132,14 +132,19 @@ extension RaftCore {
 
     /// Asks the leader for the end of its log, with every heartbeat until it is known.
     mutating func askForTarget(_ leader: NodeID, _ ready: inout Ready) {
-        guard let way = recovery, way.target == nil else { return }
+        if let question = questionForTarget(to: leader) { ready.afterDurable.append(question) }
+    }
+
+    /// The message with which a recovering member asks for its target; nil if it needs none.
+    package func questionForTarget(to leader: NodeID) -> Message? {
+        guard let way = recovery, way.target == nil else { return nil }
         var question = message(.appendResponse, to: leader)
         question.reject = true
         question.rejectHint = lastIndex
         question.logTerm = lastTerm
         question.force = true
         question.commit = way.number
-        ready.afterDurable.append(question)
+        return question
     }
 
     /// Asks all members for a target while no leader is known. The leader may be asleep, and this member can't wake it

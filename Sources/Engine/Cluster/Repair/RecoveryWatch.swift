@@ -28,11 +28,23 @@ final class RecoveryWatch: HostPart {
                 leaderless[id] = nil
                 continue
             }
+            if group.core.leader == nil { askNewerMembers(of: group) }
             if let since, group.core.leader == nil, !mayWaitForItsTurn(group) {
                 guard now >= since + RepairCase.operatorDelay else { continue }
                 callOperator(for: group)
             }
             leaderless[id] = now
+        }
+    }
+
+    /// Wakes a sleeping leader that the core doesn't know. An empty log names only the group's founders, and the core
+    /// asks only those.
+    private func askNewerMembers(of group: Group) {
+        guard group.core.term > 0, group.core.durableIndex == group.core.lastIndex else { return }
+        let target = group.target(orElse: desired.target)
+        for peer in target.voters + target.leaving
+        where peer != member.id && !group.core.configuration.members.contains(peer) {
+            if let question = group.core.questionForTarget(to: peer) { group.send(question) }
         }
     }
 
