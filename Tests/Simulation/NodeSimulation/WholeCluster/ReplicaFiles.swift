@@ -1,5 +1,5 @@
-// Where a replica's files are, and the simulator's truth about them. It looks only at copies of a disk, so that it never
-// changes a run.
+// Where a replica's files are, and the simulator's truth about them. It looks only at copies of a disk, so that it
+// never changes a run.
 import FileIO
 import SegmentedLog
 import SimulatedIO
