@@ -318,12 +318,16 @@ struct GroupOpener: Sendable {
         } catch {
             throw .log(error)
         }
+        // An operator's repair needs the copy's members, and its owner to tell it from that of a deleted topic.
         try onDisk { () throws(FileIOError) in
-            let (list, kept) = (membershipFile(of: files.name).path, directory(of: files) + "/members")
-            guard try fileSystem.exists(list), try fileSystem.exists(directory(of: files)) else { return }
-            if try fileSystem.exists(kept) { try fileSystem.remove(kept) }
-            try fileSystem.link(list, to: kept)
-            try fileSystem.syncDirectory(directory(of: files))
+            let (list, folder) = (membershipFile(of: files.name).path, directory(of: files))
+            guard try fileSystem.exists(folder) else { return }
+            try LogOwner.sync(in: folder, fileSystem)
+            if try fileSystem.exists(list) {
+                if try fileSystem.exists(folder + "/members") { try fileSystem.remove(folder + "/members") }
+                try fileSystem.link(list, to: folder + "/members")
+            }
+            try fileSystem.syncDirectory(folder)
         }
         try setAside(directory(of: files))
         do throws(SegmentedLogError) {

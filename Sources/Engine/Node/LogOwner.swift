@@ -45,6 +45,12 @@ struct LogOwner {
         try fileSystem.replaceFile("\(folder)/\(Self.fileName)", with: Array(line.utf8))
     }
 
+    /// Makes a folder's owner file durable, if it has one.
+    static func sync(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) {
+        guard try fileSystem.exists("\(folder)/\(fileName)") else { return }
+        try fileSystem.open("\(folder)/\(fileName)", .readWrite).sync()
+    }
+
     /// Removes a folder's owner file; durable on return.
     static func remove(in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) {
         guard try fileSystem.exists("\(folder)/\(fileName)") else { return }
