@@ -77,7 +77,7 @@ extension GroupRepair {
                 floor: record.floor)
             end = LogFloor(index: log.lastIndex, term: log.lastTerm)
         } catch {
-            guard error.isDamage || error.cause?.reason == .device else { throw error }
+            guard error.isUnreadable else { throw error }
             // Files of an incomplete log were deleted, cut or replaced.
             guard error.code != .incomplete else { return nil }
             end = LostLog.findEnd(in: folder, floor: record.floor, fileSystem: remains.fileSystem)

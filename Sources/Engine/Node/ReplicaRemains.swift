@@ -94,7 +94,7 @@ struct ReplicaRemains {
         do throws(SegmentedLogError) {
             record = try HardStateFile.read(path: "\(directory)/node/raft/\(names.stem).state", fileSystem: fileSystem)
         } catch {
-            guard error.isDamage || error.cause?.reason == .device else { throw error }
+            guard error.isUnreadable else { throw error }
             record = nil
         }
         let logCopies = try copies(of: logFolder)
