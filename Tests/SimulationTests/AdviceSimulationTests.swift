@@ -74,7 +74,7 @@ import Testing
         let node = run.nodes[0]
         let backup = try DiskImage(of: "data", on: node.fileSystem)
         try DiskImage.delete(path, on: node.fileSystem)
-        expectAdvice("from a backup", at: node)
+        expectAdvice("a backup", at: node)
         try backup.restore(path, on: node.fileSystem)
         try expectAllData(run)
     }

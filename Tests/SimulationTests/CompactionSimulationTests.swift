@@ -225,7 +225,7 @@ import Testing
         try run.awaitCleaning()
         let cleaned = run.oracle.end
         run.holdCleaners()
-        try run.churn(batches: 6, keys: 20)
+        try run.churn(batches: 10, keys: 20)
         run.cluster.skippedMilliseconds += 2 * Self.retention
         try run.proposeRound(end: run.oracle.end, tombstonesEnd: cleaned)
         return run
@@ -302,7 +302,7 @@ import Testing
         let run = try CompactionRun(seed: seed)
         var readers = [run.reader(), run.reader(takesHoles: true)]
         var (rounds, finished) = (Set<CleaningRound.Goal>(), 0)
-        for _ in 0..<25 {
+        for _ in 0..<35 {
             try run.churn(batches: 3)
             try disturb(run)
             for place in readers.indices {

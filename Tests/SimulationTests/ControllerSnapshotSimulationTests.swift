@@ -211,8 +211,9 @@ import Testing
         try run.create("later")
         try run.cutLogs()
         try node.start()
-        #expect(node.reports.texts(of: .damagedReplica).contains { $0.contains("controller") })
+        #expect(node.refusal?.contains("controller") == true)
         run.expectSettled()
+        #expect(node.reports.texts(of: .damagedReplica).contains { $0.contains("controller") })
     }
 
     @Test func aLoneNodeSaysWhatItLacks() throws {

@@ -207,7 +207,8 @@ import Testing
         let table = try #require(try run.files(in: "\(folder)/lsm", ".sst", on: node).first)
         try DiskImage.flip(table, at: 30, mask: 1, on: node.fileSystem)
         if size == 1 {
-            #expect(try run.acceptLoss(of: number.name, on: node).lostRows.count == 1)
+            let report = try run.acceptLoss(of: number.name, on: node)
+            #expect(report.lostRows.count == 1, "\(report)")
             try node.start()
         } else {
             #expect(try run.recover(node).preview.consumerGroups.count > 30)

@@ -15,6 +15,9 @@ extension ReplicaRemains {
     /// No topic has this in its name.
     private static let draftSuffix: String = "~repair"
 
+    /// Where the new log is built. A partition's name may be too long for a suffix.
+    private var logDraft: String { "\(fileSystem.directory(of: logFolder))/log\(Self.draftSuffix)" }
+
     /// What is known of a group's members apart from its own files.
     struct KnownMembers {
         /// The members that the group began with.
@@ -80,7 +83,7 @@ extension ReplicaRemains {
         }
         if plan.log.isCopy || !keepsLog(of: plan) {
             let isEmpty = logs[0].isWhole && logs[0].lastIndex == 0 && !plan.hasDamagedBase
-            moves.append((logFolder, keepsLog(of: plan) ? plan.log.folder : logFolder + Self.draftSuffix, isEmpty))
+            moves.append((logFolder, keepsLog(of: plan) ? plan.log.folder : logDraft, isEmpty))
         }
         for move in moves where !move.isEmpty { try DamagedFolder.checkCopies(of: move.own, fileSystem: fileSystem) }
 
@@ -88,7 +91,7 @@ extension ReplicaRemains {
             let draft = storeFolder(store.engine) + Self.draftSuffix
             report.lostRows = try salvage(store, of: plan, to: draft, on: fileSystem)
         }
-        if !keepsLog(of: plan) { report.lostOffsets += try salvageLog(of: plan, to: logFolder + Self.draftSuffix) }
+        if !keepsLog(of: plan) { report.lostOffsets += try salvageLog(of: plan, to: logDraft) }
         if !moves.isEmpty, var record, !record.isRecovering {
             record.isRecovering = true
             try HardStateFile.replace(path: statePath, with: record, fileSystem: fileSystem)
