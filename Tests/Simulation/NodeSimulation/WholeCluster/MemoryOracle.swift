@@ -13,6 +13,8 @@ final class MemoryOracle {
     private static let passing: [MemoryBudget.Use] = [.writes, .answers, .log, .peers, .maintenance]
 
     private let site: ClusterSite
+    /// The large entry that each node had last. The search for one is too slow to repeat after each event.
+    private var joinedEntries: [String: (group: GroupID, index: UInt64)] = [:]
 
     init(_ site: ClusterSite) {
         self.site = site
@@ -30,7 +32,7 @@ final class MemoryOracle {
             let memory = host.inbox.memory
             for use in MemoryBudget.Use.limited where memory.usedBytes(of: use) > memory.ceilingBytes(of: use) {
                 let (used, bound) = (memory.usedBytes(of: use), memory.ceilingBytes(of: use) + overdraft(of: use, host))
-                if used > bound {
+                if used > bound, use != .log || !hasJoinedEntry(ofAtLeast: used - bound, in: host) {
                     site.story.fail("a node keeps its budget", "\(server.name): \(use) \(used) > \(bound)")
                 }
             }
@@ -44,7 +46,7 @@ final class MemoryOracle {
         case .log:
             // Entries that peers have sent can't be refused, and each group may have a few of its own.
             return 2 * memory.shareBytes(of: .peers) + (site.servers.count + 2) * Self.entryBytesMax
-                + host.groups.all.count * MemoryBudget.smallBytesMax + Self.largestJoinedBytes(in: host)
+                + host.groups.all.count * MemoryBudget.smallBytesMax
         case .changes:
             // The ring keeps the newest entry and one that is not matched yet. An entry joins all writes that wait.
             return 5 * (memory.ceilingBytes(of: .writes) + Self.entryBytesMax)
@@ -52,13 +54,23 @@ final class MemoryOracle {
         }
     }
 
-    /// The largest entry in memory, if it is one that joins several writes; else 0. It goes whole through any window,
-    /// and the budgets here are so small that it can be larger than the log's share.
-    private static func largestJoinedBytes(in host: ClusterHost) -> Int {
-        host.groups.all.flatMap { group -> [Int] in
-            guard let first = group.log.firstInMemory, let last = group.log.lastInMemory else { return [] }
-            return (first...last).compactMap { group.log.entry(at: $0)?.payload.count }
-        }.filter { $0 > entryBytesMax }.max() ?? 0
+    /// Whether an entry in memory joins several writes, and has so many bytes. It goes whole through any window, and
+    /// the budgets here are so small that it can be larger than the log's share.
+    private func hasJoinedEntry(ofAtLeast bytes: Int, in host: ClusterHost) -> Bool {
+        func isLarge(_ group: Group, _ index: UInt64) -> Bool {
+            group.log.entry(at: index)?.payload.count ?? 0 >= max(bytes, Self.entryBytesMax + 1)
+        }
+        if let (id, index) = joinedEntries[host.member.name], let group = host.groups[id], isLarge(group, index) {
+            return true
+        }
+        for group in host.groups.all {
+            guard let first = group.log.firstInMemory, let last = group.log.lastInMemory,
+                let index = (first...last).last(where: { isLarge(group, $0) })
+            else { continue }
+            joinedEntries[host.member.name] = (group.id, index)
+            return true
+        }
+        return false
     }
 
     /// Compares the counts with the groups and the store.
@@ -78,8 +90,9 @@ final class MemoryOracle {
             else { continue }
             // A memtable ends only between two entries, and with history it has each of their values twice.
             let entryBytes = memory.ceilingBytes(of: .log) + overdraft(of: .log, node.host)
-            let bound = 4 * site.plan.memtableBytes + (site.plan.hasHistory ? 2 : 1) * entryBytes
-            if unwritten > bound {
+            let copies = site.plan.hasHistory ? 2 : 1
+            let bound = 4 * site.plan.memtableBytes + copies * entryBytes
+            if unwritten > bound, !hasJoinedEntry(ofAtLeast: (unwritten - bound + copies - 1) / copies, in: node.host) {
                 site.story.fail("a store waits for its flushes", "\(server.name) holds \(unwritten) > \(bound)")
             }
         }
