@@ -211,7 +211,7 @@ import Testing
         try run.create("later")
         try run.cutLogs()
         try node.start()
-        #expect(node.refusal?.contains("controller") == true)
+        #expect(node.node?.statuses.outage(of: .controller) != nil)
         run.expectSettled()
         #expect(node.reports.texts(of: .damagedReplica).contains { $0.contains("controller") })
     }
