@@ -185,6 +185,7 @@ import Testing
         try DiskImage.flip(segment, at: UInt64(place.lowerBound), mask: 1, on: node.fileSystem)
         let (preview, lines) = try run.recover(node)
         #expect(!preview.damage.isEmpty && lines.contains { $0.hasPrefix("LOST") && $0.contains("of controller") })
+        #expect([preview.findings, lines].allSatisfy { $0.contains { $0.hasPrefix("LOST: the topic of later-0,") } })
         #expect(try run.offsets() == [0, 1, 2] && run.nodes[0].node?.topics.records.map(\.name) == ["t"])
         #expect(try run.nodes[0].fileSystem.exists("data/later-0"), "the files of a lost topic stay")
     }
@@ -206,6 +207,8 @@ import Testing
         let (node, folder) = (run.nodes[0], "data/\(number.name)")
         let table = try #require(try run.files(in: "\(folder)/lsm", ".sst", on: node).first)
         try DiskImage.flip(table, at: 30, mask: 1, on: node.fileSystem)
+        // A whole log would be replayed instead.
+        try DiskImage.flip(run.files(in: "\(folder)/log", ".log", on: node)[0], at: 110, mask: 1, on: node.fileSystem)
         if size == 1 {
             let report = try run.acceptLoss(of: number.name, on: node)
             #expect(report.lostRows.count == 1, "\(report)")

@@ -44,8 +44,9 @@ extension Remedy {
             "restore a backup, or stop this node and keep what is readable with: \(repair) --accept-loss \(replica) "
                 + data
         case .recover:
-            "no intact replica is left: check the disks, and then restore a backup, or stop all nodes and make a new "
-                + "cluster from what this one can read with: Server recover \(data)"
+            "no intact replica is left: check the disks. Then restore a backup, or stop all nodes and make a new "
+                + "cluster from the one with the highest TERM and LAST ENTRY, which loses all that it lacks. To "
+                + "compare them, run on each: Server recover \(data)"
         case .replaceMember:
             "restore the file from a backup, or remove this member from the cluster and add it again with an empty "
                 + "data folder"

@@ -24,10 +24,13 @@ extension GroupRepair {
     }
 
     /// Makes the node forget the partitions that the controller has lost. It would otherwise delete their files.
-    static func forgetUnknownGroups(in directory: String, _ fileSystem: any FileSystem) throws {
+    /// - Returns: their names in the registry.
+    static func forgetUnknownGroups(in directory: String, _ fileSystem: any FileSystem) throws -> [String] {
         let registry = try GroupRegistry.open(directory: directory, mustExist: false, fileSystem: fileSystem)
         let known = try ReplicaNames.all(in: directory, fileSystem: fileSystem).map(\.stem)
-        try registry.forget(Array(Set(registry.names).subtracting(known + ["controller", "keyvalue"])))
+        let unknown = Set(registry.names).subtracting(known + ["controller", "keyvalue"]).sorted()
+        try registry.forget(unknown)
+        return unknown
     }
 
     /// The first entry of the controller's log, after which its first segment is named; 1 when there is none.

@@ -21,7 +21,15 @@ extension GroupRepair.Report {
             lines.append("LOST: entries \(lastIndex + 1) to \(recordedIndex) of \(name), which were durable")
         }
         lines += lostOffsets.map { "LOST: the records at offsets \($0.lowerBound) to \($0.upperBound - 1) of \(name)" }
+        lines += forgottenGroups.map(Self.line(aboutForgotten:))
         return lines + kept.map { "the replaced files of \(name) are kept as \($0)" }
+    }
+
+    /// The line about a partition that the repaired controller no longer names.
+    static func line(aboutForgotten stem: String) -> String {
+        let title = stem.hasPrefix("@") ? "the partition of group \(stem.dropFirst())" : "\(stem.prefix { $0 != "@" })"
+        return "LOST: the topic of \(title), whose folder stays; to get its records back, create the topic again, and "
+            + "run the repair that the node then names"
     }
 
     /// All that `storage repair --accept-loss` prints.
@@ -34,6 +42,7 @@ extension GroupRepair.Report {
                     + "replicas, because it is damaged or its members are unknown; to keep what is readable there, "
                     + "stop all nodes now, and make a new cluster with: Server recover --data \(directory.shellWord)")
         }
-        return lines + ["start this node; repair another node only if \(name) then has no leader"]
+        let start = "start this node; repair another node only if \(name) then has no leader"
+        return lines + [unusedCopies.isEmpty ? start : "to go on without that data instead, " + start]
     }
 }

@@ -32,6 +32,8 @@ public enum GroupRepair {
         package internal(set) var unusedCopies: [String] = []
         /// Such folders that are not used because they don't name their group.
         package internal(set) var unnamedCopies: [String] = []
+        /// The partitions, by their names in the registry, that a repaired controller no longer knows.
+        var forgottenGroups: [String] = []
         /// Whether the replica has peers, and has got its vote back.
         package internal(set) var votesAgain: Bool = false
     }
@@ -94,7 +96,7 @@ public enum GroupRepair {
         try ReplicaRemains.finishInstall(of: names, in: directory, fileSystem)
         let remains = try ReplicaRemains(of: names, in: directory, engine: engine, fileSystem: fileSystem)
         let plan = try remains.requirePlan()
-        let report = try remains.carryOut(plan, members: known ?? ReplicaRemains.KnownMembers())
+        var report = try remains.carryOut(plan, members: known ?? ReplicaRemains.KnownMembers())
         var log = try SegmentedLog.open(directory: remains.logFolder, fileSystem: fileSystem, options: names.logOptions)
         if names.isController {
             if plan.state != nil || cluster != nil { log = try skipNumbers(in: directory, cluster, gaps, fileSystem) }
@@ -105,7 +107,7 @@ public enum GroupRepair {
             try lowerOffsets(of: names.title, to: log.nextOffset, in: directory, gaps: gaps, fileSystem)
         }
         try settle(names.stem, in: directory, on: log, gaps: gaps, fileSystem: fileSystem)
-        if names.isController { try forgetUnknownGroups(in: directory, fileSystem) }
+        if names.isController { report.forgottenGroups = try forgetUnknownGroups(in: directory, fileSystem) }
         return report
     }
 

@@ -36,7 +36,9 @@ extension ClusterRestore {
         fileSystem: any FileSystem, report: (String) -> Void = { _ in }
     ) throws -> (membership: ClusterMembership, lost: [String]) {
         // What only a lost journal held is lost like the entries that only the peers had.
-        _ = try JournalRepair.acceptLoss(in: directory, fileSystem: fileSystem)
+        if let damage = try JournalRepair.acceptLoss(in: directory, fileSystem: fileSystem) {
+            report("LOST: the writes that only the journal had: \(damage)")
+        }
         let registry = try GroupRegistry.open(directory: directory, mustExist: true, fileSystem: fileSystem)
         try ReplicaRemains.finishInstall(of: ReplicaNames("controller"), in: directory, fileSystem)
         let takeover = ClusterRestore(
@@ -54,11 +56,11 @@ extension ClusterRestore {
             try ReplicaRemains.finishInstall(of: names, in: directory, fileSystem)
             let remains = try ReplicaRemains(of: names, in: directory, fileSystem: fileSystem)
             let plan = try remains.requirePlan()
-            let repair = try remains.carryOut(plan, members: ReplicaRemains.KnownMembers())
-            for line in repair.findings(about: names.title) { report(line) }
-            if names.isController, !plan.log.isWhole || remains.record?.isRecovering != false {
-                try GroupRepair.forgetUnknownGroups(in: directory, fileSystem)
+            var repair = try remains.carryOut(plan, members: ReplicaRemains.KnownMembers())
+            if remains.mayHaveLostTopics(by: plan) {
+                repair.forgottenGroups = try GroupRepair.forgetUnknownGroups(in: directory, fileSystem)
             }
+            for line in repair.findings(about: names.title) + remains.doubts(about: plan) { report(line) }
             // An empty folder tells the engine of a store that is made anew.
             if let engine = remains.engine(of: plan) { try fileSystem.createDirectory(remains.storeFolder(engine)) }
             let log = try takeover.open(place)
@@ -80,5 +82,20 @@ extension ClusterRestore {
         return ControllerSnapshot(
             try plan.controllerState(founders: founders),
             at: SnapshotPoint(index: plan.end.index, term: max(plan.end.term, 1)))
+    }
+}
+
+extension ReplicaRemains {
+    /// Whether this is a controller that may lack the entries by which topics were created.
+    func mayHaveLostTopics(by plan: Plan) -> Bool {
+        names.isController && (!plan.log.isWhole || record?.isRecovering != false)
+    }
+
+    /// The line about acknowledged entries that may be gone without a trace, as after a damaged journal; often none.
+    func doubts(about plan: Plan) -> [String] {
+        guard let record, plan.copies.isEmpty,
+            record.isRecovering || record.unsyncedIn != 0 && record.unsyncedIn != fileSystem.powerCycle
+        else { return [] }
+        return ["LOST: perhaps entries of \(names.title) after \(plan.end.index), as this replica had not caught up"]
     }
 }

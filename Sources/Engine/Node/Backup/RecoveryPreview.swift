@@ -49,6 +49,7 @@ package struct RecoveryPreview: Sendable {
             directory: directory, member: member, clusterID: "",
             controller: try ClusterRestore.lastState(in: directory, founders: founders, overlay), fileSystem: overlay)
         let registry = try GroupRegistry.open(directory: directory, mustExist: true, fileSystem: overlay)
+        let unknown = Set(registry.names).subtracting(takeover.places.map(\.1.stem)).sorted()
         for (id, place) in takeover.places {
             let title = place.title ?? place.stem
             if place.isCoordinator { coordinatorCount += 1 }
@@ -57,7 +58,8 @@ package struct RecoveryPreview: Sendable {
                 continue
             }
             do {
-                try add(ReplicaRemains(of: place.names(of: id), in: directory, fileSystem: overlay))
+                let remains = try ReplicaRemains(of: place.names(of: id), in: directory, fileSystem: overlay)
+                try add(remains, forgetting: remains.names.isController ? unknown : [])
             } catch {
                 damage.append("\(title) can't be read: \(error)")
             }
@@ -65,18 +67,20 @@ package struct RecoveryPreview: Sendable {
         consumerGroups.sort()
     }
 
-    private mutating func add(_ remains: ReplicaRemains) throws {
+    /// - Parameter unknown: the registry's groups that the controller does not name.
+    private mutating func add(_ remains: ReplicaRemains, forgetting unknown: [String]) throws {
         let (plan, title) = (try remains.requirePlan(), remains.names.title)
         replicas.append(
             Replica(
                 title: title, lastIndex: plan.end.index, lastTerm: plan.end.term,
                 nextOffset: remains.names.holdsRecords ? plan.nextOffset : nil))
-        let report = try remains.report(of: plan)
-        findings += report.findings(about: title)
+        var report = try remains.report(of: plan)
+        if remains.mayHaveLostTopics(by: plan) { report.forgottenGroups = unknown }
+        findings += report.findings(about: title) + remains.doubts(about: plan)
         if report.recordedIndex > report.lastIndex {
             damage.append(
                 "\(title) ends at entry \(report.lastIndex), yet it had the entries up to \(report.recordedIndex)")
-        } else if remains.record?.isRecovering == true, plan.copies.isEmpty {
+        } else if !remains.doubts(about: plan).isEmpty {
             damage.append("\(title) has not caught up with its peers")
         }
         if !plan.log.isWhole { damage.append("the log of \(title), \(plan.log.folder)") }
