@@ -208,7 +208,9 @@ import Testing
         let table = try #require(try run.files(in: "\(folder)/lsm", ".sst", on: node).first)
         try DiskImage.flip(table, at: 30, mask: 1, on: node.fileSystem)
         // A whole log would be replayed instead.
-        try DiskImage.flip(run.files(in: "\(folder)/log", ".log", on: node)[0], at: 110, mask: 1, on: node.fileSystem)
+        let segment = try run.files(in: "\(folder)/log", ".log", on: node)[0]
+        let commit = try #require(try node.fileSystem.readFile(segment)?.firstRange(of: names[0].utf8))
+        try DiskImage.flip(segment, at: UInt64(commit.lowerBound), mask: 1, on: node.fileSystem)
         if size == 1 {
             let report = try run.acceptLoss(of: number.name, on: node)
             #expect(report.lostRows.count == 1, "\(report)")
