@@ -177,6 +177,13 @@ final class Repairs: HostPart {
     // MARK: the operator
 
     private func callOperator(for group: Group, peers: [NodeID]) {
+        // A follower that needs a snapshot may refuse it for another reason before it has seen the damage.
+        let first = group.log.file.firstIndex
+        if group.core.role == .leader,
+            group.core.progress.contains(where: { peers.contains($0.id) && $0.match + 1 < first })
+        {
+            self[group.id].noteUnservedFollower(now: now)
+        }
         var remedy: Remedy? =
             if peers.isEmpty {
                 self[group.id].dueRemedy(.acceptLoss, now: now)
