@@ -146,8 +146,20 @@ private let second = SimulatedTime.second
             _ = try read(key: 20 * number, at: node)
             cluster.world.run(for: 5 * second)
         }
+        cluster.world.run(for: 5 * second)
         #expect(hasSaid("restart this node", node) && !hasSaid("--accept-loss", node))
         try expectAllKeys(cluster)
+    }
+
+    @Test func aSingleNodeAdvisesNoLossWhileAnErrorMayPass() throws {
+        let cluster = try filled(seed: 2, size: 1)
+        let node = cluster.nodes[0]
+        node.fileSystem.failReads(.max, pathSuffixes: Self.storeFiles)
+        try append(toKey: 100, in: cluster)
+        cluster.world.run(for: 5 * second)
+        node.fileSystem.failReads(0)
+        try expectAllKeys(cluster, appendedTo: 100)
+        #expect(hasSaid("the scrub has found damage", node) && !hasSaid("--accept-loss", node))
     }
 
     // MARK: damage on every node

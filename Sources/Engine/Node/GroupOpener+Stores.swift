@@ -88,7 +88,7 @@ extension GroupOpener {
             }
             return nil
         } catch {
-            guard error.isUnreadable else { throw .log(error) }
+            guard error.isDamage else { throw .log(error) }
             return "\(error)"
         }
     }

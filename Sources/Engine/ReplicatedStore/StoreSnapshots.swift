@@ -243,7 +243,7 @@ extension StoreSnapshots: ScrubbedSnapshotStore {
             return try store.scrub(&position, bytesMax: bytesMax)
         } catch {
             let isUnreadable = if case .io(let cause) = error { cause.reason == .device } else { false }
-            throw SnapshotFailure("\(error)", isDamage: error.isDamage || isUnreadable)
+            throw SnapshotFailure("\(error)", isDamage: error.isDamage || isUnreadable, mayPass: isUnreadable)
         }
     }
 }

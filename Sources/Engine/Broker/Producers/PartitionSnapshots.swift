@@ -418,7 +418,7 @@ extension PartitionSnapshots: ScrubbedSnapshotStore {
         do throws(SegmentedLogError) {
             return try partition.base?.scrub(&position, bytesMax: bytesMax)
         } catch {
-            throw SnapshotFailure("\(error)", isDamage: error.isUnreadable)
+            throw SnapshotFailure("\(error)", isDamage: error.isUnreadable, mayPass: !error.isDamage)
         }
     }
 }

@@ -113,7 +113,7 @@ struct RepairCase {
     mutating func dueRemedy(peers: [NodeID], lastResort: Remedy, now: UInt64) -> Remedy? {
         let verdicts = peers.map { verdict(of: $0, now: now) }
         if verdicts.contains(nil) { lastAbsence = now }
-        guard now >= lastHelp + Self.operatorDelay else { return nil }
+        guard isOverdue(now: now) else { return nil }
         if verdicts.contains(nil) { return dueRemedy(.startNodes, now: now) }
         guard now >= lastAbsence + Self.operatorDelay else { return nil }
         guard verdicts.contains(.follows) || verdicts.contains(.needed) else {
@@ -122,6 +122,9 @@ struct RepairCase {
         // An intact follower would have taken over by now, if it did not need this leader's damaged files first.
         return Self.isRecent(lastUnserved, now: now) ? dueRemedy(.rebuild, now: now) : nil
     }
+
+    /// Whether nobody has helped for so long that the operator is due.
+    func isOverdue(now: UInt64) -> Bool { now >= lastHelp + Self.operatorDelay }
 
     /// Returns the remedy, unless the operator was called a moment ago.
     mutating func dueRemedy(_ remedy: Remedy, now: UInt64) -> Remedy? {

@@ -184,6 +184,9 @@ final class Repairs: HostPart {
         {
             self[group.id].noteUnservedFollower(now: now)
         }
+        // Peers answer for a while before the operator is called. Without them, an error gets that time to pass.
+        let isCertain = group.evidence.hasWrongBytes || group.isDivergent
+        if peers.isEmpty || group.id == .controller, !isCertain, !self[group.id].isOverdue(now: now) { return }
         var remedy: Remedy? =
             if peers.isEmpty {
                 self[group.id].dueRemedy(.acceptLoss, now: now)

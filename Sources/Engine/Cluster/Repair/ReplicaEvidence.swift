@@ -19,6 +19,8 @@ struct ReplicaEvidence {
     private var doubtedAt: UInt64 = 0
     /// The time before which no further pass is queued; `.max` while one is queued or runs.
     private(set) var nextCheck: UInt64 = 0
+    /// Whether the last pass has found altered or missing files. Any other failure may pass.
+    private(set) var hasWrongBytes: Bool = false
     private var askers: [Asker] = []
     private var reservation: (peer: NodeID, until: UInt64)?
 
@@ -30,6 +32,8 @@ struct ReplicaEvidence {
     mutating func noteWhole(since began: UInt64) { wholeSince = max(began, wholeSince ?? 0) }
 
     mutating func doubt(now: UInt64) { (wholeSince, doubtedAt) = (nil, now) }
+
+    mutating func note(hasWrongBytes: Bool) { self.hasWrongBytes = hasWrongBytes }
 
     mutating func beginCheck() { nextCheck = .max }
 

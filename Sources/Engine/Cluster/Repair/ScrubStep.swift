@@ -27,6 +27,8 @@ struct ScrubStep: Sendable {
     private(set) var byteCount: Int = 0
     /// Nil while the pass goes on.
     private(set) var verdict: ScrubVerdict?
+    /// Whether the verdict rests on a read that the device has refused, and not on wrong bytes.
+    private(set) var mayPass: Bool = false
     /// The files of metadata that the last step has repaired.
     private(set) var mended: Result<[String], any Error> = .success([])
 
@@ -50,6 +52,7 @@ struct ScrubStep: Sendable {
             (state, byteCount) = (count == nil ? nil : position, count ?? 0)
         } catch {
             verdict = error.isDamage ? .damagedState(error.description) : .unknown(error.description)
+            mayPass = error.mayPass
         }
     }
 
@@ -62,6 +65,7 @@ struct ScrubStep: Sendable {
             // A trim has removed these entries, and the next step goes on behind them.
             guard nextIndex >= log.firstIndex else { return }
             verdict = error.isUnreadable ? .damagedLog("\(error)") : .unknown("\(error)")
+            mayPass = !error.isDamage
         }
     }
 }

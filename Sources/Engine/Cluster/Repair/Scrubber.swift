@@ -115,6 +115,7 @@ final class Scrubber: HostPart {
         if let verdict = step.verdict, verdict == .whole || job.repeatAt != nil {
             end(job, of: group, resting: verdict == .whole ? 0 : Self.repeatDelay)
             if verdict == .whole { group.evidence.noteWhole(since: began) } else { group.evidence.doubt(now: now) }
+            group.evidence.note(hasWrongBytes: verdict != .whole && !step.mayPass)
             return (verdict, began)
         }
         if step.verdict == nil { job.progress?.step = step }

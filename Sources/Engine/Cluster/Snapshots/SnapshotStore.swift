@@ -104,11 +104,15 @@ public struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
     var lackingBytes: UInt64?
     /// Whether a scrub has found a file altered, missing or unreadable (EIO). Other failures prove nothing.
     package var isDamage: Bool = false
+    /// Whether the device has refused a read. Unlike wrong bytes, that may pass.
+    package var mayPass: Bool = false
 
     /// Creates a failure with a message.
     public init(_ description: String) { self.description = description }
 
-    package init(_ description: String, isDamage: Bool) { (self.description, self.isDamage) = (description, isDamage) }
+    package init(_ description: String, isDamage: Bool, mayPass: Bool) {
+        (self.description, self.isDamage, self.mayPass) = (description, isDamage, mayPass)
+    }
 }
 
 /// A group's background task: it reads, writes or checks snapshot files, or trims the log.
