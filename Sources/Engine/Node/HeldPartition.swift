@@ -18,7 +18,7 @@ struct HeldPartition: Hashable, Sendable {
     var settings: TopicSettings
     /// The group's desired members; nil means all members of the cluster.
     var target: GroupTarget?
-    /// The other nodes that hold a replica; nil if all members do.
+    /// The other nodes that hold a replica; nil if any member may.
     var peers: [NodeID]?
     /// Whether the partition is to have one replica, and no other node has held it from the start.
     var mayBeOnlyCopy: Bool = false
@@ -72,7 +72,14 @@ struct HeldPartition: Hashable, Sendable {
     }
 
     /// Whether no other node holds a replica, not even one that is joining or leaving.
-    var isOnlyReplica: Bool { target.map { $0.voters.count + $0.learners.count + $0.leaving.count == 1 } ?? false }
+    var isOnlyReplica: Bool { peers?.isEmpty == true }
+
+    /// The description while the assignment may be outdated. Any member may then have a replica.
+    var unconfirmed: HeldPartition {
+        var held = self
+        (held.peers, held.mayBeOnlyCopy) = (nil, false)
+        return held
+    }
 
     /// The name used in messages and for its folder.
     var title: String { "\(topic)-\(number)" }

@@ -208,7 +208,7 @@ final class PartitionKeeper: Sendable {
             }
             state.folders[wanted.title] = group
             state.slots[group]?.phase = .opening
-            return .open(wanted)
+            return .open(state.isCurrent ? wanted : wanted.unconfirmed)
         case (.closed, nil):
             state.deferred.remove(group)
             guard state.isCurrent else { return nil }
@@ -311,7 +311,8 @@ final class PartitionKeeper: Sendable {
         let wanted = state.withLock { state -> HeldPartition? in
             guard let slot = state.slots[group], slot.phase == .open else { return nil }
             state.slots[group]?.phase = .opening
-            return slot.wanted ?? slot.known
+            let held = slot.wanted ?? slot.known
+            return state.isCurrent ? held : held.unconfirmed
         }
         if let wanted { open([wanted], repair: repair) }
     }
