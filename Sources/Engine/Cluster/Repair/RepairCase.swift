@@ -36,8 +36,8 @@ struct RepairCase {
 
     private(set) var lastTrouble: UInt64
     private(set) var closings: Int = 0
-    /// The bytes that the disk lacked last; 0 if that is unknown.
-    private(set) var lackingBytes: UInt64 = 0
+    /// Whether the replica's own files take the space that the disk lacked last.
+    private(set) var ownFilesSuffice: Bool = false
     /// What the replica asks for, and since when.
     private var asking: (need: Need, since: UInt64)?
     private var answers: [NodeID: (verdict: RebuildAnswer.Verdict, time: UInt64)] = [:]
@@ -153,10 +153,10 @@ struct RepairCase {
         return true
     }
 
-    mutating func noteLack(of bytes: UInt64, now: UInt64) {
-        // A snapshot that does not fit may be helped by more than the removal of copies.
-        if bytes > 0, lackingBytes == 0 { nextRemoval = now }
-        (lackingBytes, lastLack, lastTrouble) = (bytes, now, now)
+    mutating func noteLack(ownFilesSuffice: Bool, now: UInt64) {
+        // The last removal may have found nothing to delete, but now there is something.
+        if ownFilesSuffice, !self.ownFilesSuffice { nextRemoval = now }
+        (self.ownFilesSuffice, lastLack, lastTrouble) = (ownFilesSuffice, now, now)
     }
 
     func lacksSpace(now: UInt64) -> Bool {

@@ -233,7 +233,7 @@ final class Repairs: HostPart {
                     toOneOf: group.core.voters.filter { $0 != member.id && !group.evidence.isTroubled($0, now: now) })
             }
         case .freeSpace(let bytes):
-            self[group.id].noteLack(of: bytes ?? 0, now: now)
+            self[group.id].noteLack(ownFilesSuffice: bytes.map(group.holdsFiles) ?? false, now: now)
         }
     }
 
@@ -260,7 +260,7 @@ final class Repairs: HostPart {
     /// Takes the outcome of a removal of copies. Returns a reason if the replica must now give up its own files, which
     /// the same permission covers.
     func finishRemoval(_ result: Result<Bool, SnapshotFailure>, of group: Group) -> String? {
-        let (lacking, name) = (self[group.id].lackingBytes, context.callbacks.nameOfGroup(group.id))
+        let name = context.callbacks.nameOfGroup(group.id)
         switch result {
         case .failure(let failure):
             context.diagnostics.report(.removalFailed, "\(name): its old, damaged copies can't be deleted: \(failure)")
@@ -269,10 +269,8 @@ final class Repairs: HostPart {
             context.diagnostics.report(
                 .damagedReplica, "\(name): its old, damaged copies are deleted to free disk space for the rebuild")
         case .success(false):
-            let state = (group.machine.snapshotStore as? any ScrubbedSnapshotStore)?.stateBytes ?? 0
-            let own = group.log.file.extents.reduce(state) { $0 + $1.byteCount }
             // A leader is sending a newer state, so nothing in these files is needed.
-            guard lacking > 0, lacking <= own, group.core.lastIndex > 0, group.core.role != .leader else { return nil }
+            guard self[group.id].ownFilesSuffice, group.core.role != .leader else { return nil }
             cases[group.id] = nil
             return "it needs a snapshot, and its disk lacks free space for the snapshot beside the old state"
         }
@@ -284,6 +282,12 @@ extension Group {
     /// The other members that may have all entries. A replica that is rebuilt may not know that its leader is a voter.
     var otherVoters: [NodeID] {
         Set(core.configuration.allVoters + [core.leader].compactMap(\.self)).subtracting([core.id]).sorted()
+    }
+
+    /// Whether the replica has entries, and its state and log take at least so many bytes.
+    fileprivate func holdsFiles(of bytes: UInt64) -> Bool {
+        let state = (machine.snapshotStore as? any ScrubbedSnapshotStore)?.stateBytes ?? 0
+        return core.lastIndex > 0 && bytes <= log.file.extents.reduce(state) { $0 + $1.byteCount }
     }
 
     /// Whether commits may need this replica. One that has halted still stores and acknowledges entries.
