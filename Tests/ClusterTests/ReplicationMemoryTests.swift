@@ -149,6 +149,22 @@ extension Answer {
         #expect(answers.filter { !$0.isDone }.map(\.error) == [])
     }
 
+    @Test func partitionsTakeTurnsWhileTheMemoryIsFull() throws {
+        let trio = try Trio()
+        let hoard = MemoryGrant(trio.memory.ceilingBytes(of: .log), for: .log, in: trio.memory)
+        let writers = Trio.partitions.prefix(4)
+        var answers = writers.map { trio.leader.propose(Trio.batch, to: $0) }
+        var counts = writers.map { _ in 0 }
+        trio.run(turns: 200) {
+            for (place, id) in writers.enumerated() where answers[place].isDone {
+                counts[place] += 1
+                answers[place] = trio.leader.propose(Trio.batch, to: id)
+            }
+        }
+        #expect(counts.allSatisfy { $0 > 2 && $0 >= counts[0] - 1 && $0 <= counts[0] + 1 }, "\(counts)")
+        withExtendedLifetime(hoard) {}
+    }
+
     @Test func largeProposalsLeaveSpaceForSmallOnes() {
         let memory = MemoryBudget(totalBytes: 4 << 20)
         let (counters, large) = (HostCounters(), memory.ceilingBytes(of: .writes))

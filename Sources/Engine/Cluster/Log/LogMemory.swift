@@ -8,9 +8,14 @@ final class LogMemory {
     /// peer's ``SendWindow``, and their group sends no more until the follower answers.
     static let sweepInterval: UInt64 = 1_000_000_000
 
+    /// Nanoseconds for which a partition that has stopped asking keeps its place as the next to overdraw.
+    private static let claimLifetime: UInt64 = 100_000_000
+
     private let memory: MemoryBudget
     /// The one partition that may propose beyond the limit, until its entries are applied or the next sweep comes.
     private weak var overdrawn: Group?
+    /// Of the partitions that wait to overdraw, the one whose first proposal times out first.
+    private var next: (group: GroupID, deadline: UInt64, askedAt: UInt64)?
 
     init(_ memory: MemoryBudget) { self.memory = memory }
 
@@ -24,16 +29,21 @@ final class LogMemory {
     /// larger.
     ///
     /// Entries without a quorum can fill the memory for any time. So a group whose own entries are all applied still
-    /// advances: a group that is no partition advances at once, and partitions advance one at a time.
-    func proposableBytes(in group: Group, first: Int) -> Int {
+    /// advances: a group that is no partition advances at once, and partitions advance one at a time, in
+    /// the order of their deadlines.
+    func proposableBytes(in group: Group, first: Int, deadline: UInt64, now: UInt64) -> Int {
         let (available, small) = (memory.availableBytes(for: .log), MemoryBudget.smallBytesMax)
         if available > 0 { return available }
         group.evict()
         if first <= small, group.log.memoryBytes <= small { return small }
         guard Self.isApplied(group) else { return 0 }
         if group.id < .firstPartition { return max(small, memory.shareBytes(of: .log) / 16) }
+        if let next, next.group != group.id, next.deadline <= deadline, now < next.askedAt + Self.claimLifetime {
+            return 0
+        }
+        next = (group.id, deadline, now)
         guard overdrawn.map(Self.isApplied) ?? true else { return 0 }
-        overdrawn = group
+        (overdrawn, next) = (group, nil)
         return small
     }
 

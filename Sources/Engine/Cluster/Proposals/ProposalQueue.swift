@@ -26,6 +26,8 @@ struct ProposalQueue {
     var commandCount: Int { waiting.commandCount }
     /// The size of the oldest proposal.
     var firstBytes: Int { waiting.isEmpty ? 0 : waiting[0].payload.count }
+    /// When the oldest proposal times out.
+    var firstDeadline: UInt64 { waiting.isEmpty ? .max : waiting[0].deadline }
 
     mutating func append(_ proposal: consuming Proposal) { waiting.append(proposal) }
 

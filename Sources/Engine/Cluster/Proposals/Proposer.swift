@@ -95,7 +95,8 @@ final class Proposer {
         {
             return context.schedule.delay(group)
         }
-        let proposable = context.logMemory.proposableBytes(in: group, first: queue.firstBytes)
+        let proposable = context.logMemory.proposableBytes(
+            in: group, first: queue.firstBytes, deadline: queue.firstDeadline, now: now)
         let granted = min(group.grantedBytes, proposable)
         if granted > 0 { queue.drain(upTo: granted, into: &due) }
         if !queue.isEmpty, granted == proposable {
