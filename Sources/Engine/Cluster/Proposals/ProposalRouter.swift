@@ -192,9 +192,9 @@ final class ProposalRouter: HostPart {
             if let group = groups[held.group] {
                 // A full disk can last for hours, and the node serves what it has meanwhile.
                 if held.applied <= group.applier.applied || dropsEntries(group) { return true }
-                guard isStopping || held.deadline <= now || desired.isRemoved || group.reads.isReplaying else {
-                    return false
-                }
+                // Held answers count as waiting writes, and would keep those of other groups out.
+                let isBehind = group.reads.isReplaying || group.lag.nanoseconds >= ApplyLag.unfitToLead
+                guard isStopping || held.deadline <= now || desired.isRemoved || isBehind else { return false }
             }
             holdStaleReads(behind: held)
             return true
