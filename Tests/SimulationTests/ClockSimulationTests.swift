@@ -123,6 +123,16 @@ import Testing
         #expect(try run.recordCount == 6 && run.has("day") && run.has("new"))
     }
 
+    @Test(arguments: [month, -month]) func aClockThatIsSetRightHoldsNoExpiryBack(offset: Int64) throws {
+        let run = try Run(seed: 2)
+        let wrong = run.followers[0]
+        wrong.setWallClock(aheadMilliseconds: offset)
+        run.wait(seconds: 3)
+        run.cluster.isolated = [wrong.member.id]
+        wrong.setWallClock(aheadMilliseconds: 0)
+        #expect(!run.cluster.world.run(for: 2_000_000_000) { !wrong.knowsTrueTime })
+    }
+
     @Test(arguments: [month, -month]) func theOnlyReplicaAgesByTheTimeOfTheMajority(offset: Int64) throws {
         let run = try Run(seed: 3, replicas: 1)
         try run.restart([run.nodes[2]], ahead: [offset])

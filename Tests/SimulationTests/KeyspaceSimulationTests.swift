@@ -150,8 +150,9 @@ private final class KeyspaceRun {
     }
 
     private func restoreClocks() {
+        let end = cluster.clockFaultEnd
         for node in cluster.nodes { node.setWallClock(aheadMilliseconds: 0) }
-        history.clockFaults = history.clockFaults.map { $0.lowerBound...min($0.upperBound, world.now) }
+        history.clockFaults = history.clockFaults.map { $0.upperBound == .max ? $0.lowerBound...end : $0 }
     }
 
     /// Cuts a node off, with its watches open, until the leader's log has moved past it.

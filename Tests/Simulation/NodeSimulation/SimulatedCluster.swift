@@ -43,6 +43,12 @@ final class SimulatedCluster {
     var maintenanceSpeed: UInt64 = 1
     /// The time by which records age, in milliseconds since 1970.
     var date: Int64 { Int64(world.now * maintenanceSpeed / 1_000_000) + skippedMilliseconds }
+    /// When a clock fault ends that is mended now. Where it has cost the majority's time, only the peers' next echoes
+    /// can tell a node of the mend.
+    var clockFaultEnd: UInt64 {
+        let isOver = nodes.count == 1 || nodes.allSatisfy { !$0.isUp || $0.knowsTrueTime }
+        return world.now + (isOver ? 0 : 1_200 * SimulatedTime.millisecond)
+    }
     let cleaningLimits: LogCleaner.Limits
     /// The size of each node's memory budget.
     let memoryBytes: Int

@@ -55,10 +55,13 @@ final class WorldClock: Sendable {
 
 /// A node's Unix time, which may be wrong.
 final class SimulatedWallClock: Sendable {
+    /// The true Unix time when the world began.
+    static let trueOffset: Int64 = 1_800_000_000_000
+
     let offsetMilliseconds = Atomic<Int64>(0)
 
     func milliseconds(at world: WorldClock) -> Int64 {
-        1_800_000_000_000 + Int64(world.now.load(ordering: .relaxed) / 1_000_000)
+        Self.trueOffset + Int64(world.now.load(ordering: .relaxed) / 1_000_000)
             + offsetMilliseconds.load(ordering: .relaxed)
     }
 }
@@ -141,6 +144,13 @@ final class SimulatedNode: HostEnvironment {
     /// Sets the node's Unix time ahead of the true one, or behind it.
     func setWallClock(aheadMilliseconds: Int64) {
         wallClock.offsetMilliseconds.store(aheadMilliseconds, ordering: .relaxed)
+    }
+
+    /// Whether the node stamps and expires by the true time, whatever its own clock says.
+    var knowsTrueTime: Bool {
+        guard let verdict = inbox?.clockVerdict.load() else { return false }
+        return [.confirmed, .outvoted].contains(verdict.kind)
+            && (verdict.offset - SimulatedWallClock.trueOffset).magnitude <= 20
     }
 
     var stateHash: NodeStateHash? {

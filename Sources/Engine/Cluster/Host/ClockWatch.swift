@@ -48,10 +48,11 @@ struct ClockWatch {
     private var own: Clock { Clock(node: node, offsets: ownOffset...ownOffset, seen: 0...UInt64.max) }
 
     /// Notes the offset of this node's clock, and returns whether it has jumped. The peers' answers are then void,
-    /// because it may be the monotonic clock that stood still, as on a suspended machine.
+    /// because it may be the monotonic clock that stood still, as on a suspended machine. They stay if the clock
+    /// was wrong, and has been set to the majority's time.
     mutating func note(ownOffset offset: Int64, now: UInt64) -> Bool {
         if AgreedClock.agree(exchange(&ownOffset, with: offset), offset) { return false }
-        (peers, jumpedAt) = ([], now)
+        if verdict.kind != .outvoted || !AgreedClock.agree(verdict.offset, offset) { (peers, jumpedAt) = ([], now) }
         return true
     }
 

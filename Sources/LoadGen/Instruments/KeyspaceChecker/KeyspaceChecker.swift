@@ -24,8 +24,6 @@ package struct KeyspaceChecker {
     package static let callsMax: Int = 200_000
     /// Servers count whole milliseconds, on clocks whose rates differ slightly.
     private static let slackNanoseconds: UInt64 = 20_000_000
-    /// Servers use the time of their majority, and learn within this time that the clocks are right again.
-    private static let clockCheckNanoseconds: UInt64 = 1_200_000_000
 
     private let history: KeyspaceHistory
     private let timelines: KeyTimelines
@@ -302,8 +300,6 @@ package struct KeyspaceChecker {
     }
 
     private func areClocksTrue(from start: UInt64, to end: UInt64) -> Bool {
-        !history.clockFaults.contains {
-            $0.lowerBound <= end && $0.upperBound >= start - min(start, Self.clockCheckNanoseconds)
-        }
+        !history.clockFaults.contains { $0.lowerBound <= end && $0.upperBound >= start }
     }
 }

@@ -192,8 +192,8 @@ final class Nemesis {
         case .clock:
             node.setWallClock(aheadMilliseconds: site.pick([-3_600_000, -300, 300, 3_600_000]) ?? 0)
             return { [unowned self, begun = world.now] in
+                clockFaults.append(begun...site.cluster.clockFaultEnd)
                 node.setWallClock(aheadMilliseconds: 0)
-                clockFaults.append(begun...world.now)
             }
         }
     }
