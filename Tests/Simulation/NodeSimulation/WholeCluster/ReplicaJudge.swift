@@ -25,6 +25,13 @@ struct ReplicaJudge {
         return nil
     }
 
+    /// The first group that has no leader; nil if all have one.
+    var leaderless: String? {
+        groups.first { group in
+            !group.holders.contains { $0.node.node?.statuses.status(of: group.id)?.role == .leader }
+        }.map { "\($0.name) has no leader: \(site.describe($0.id))" }
+    }
+
     /// The first thing that is not as it should be, apart from the content; nil if there is none.
     var flaw: String? {
         if let outage { return outage }
