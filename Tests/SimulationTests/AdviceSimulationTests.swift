@@ -135,6 +135,32 @@ import Testing
         #expect(topics.record("t")?.group(of: 0).flatMap(topics.partition)?.highWatermark == 3)
     }
 
+    @Test func assigningAPartitionToTheOnlyReplicaThatHasItsRecords() throws {
+        let run = try RepairRun(seed: 2)
+        try run.writeKeys()
+        let (holder, added) = (run.nodes[0], run.nodes[1])
+        func assign(to nodes: [SimulatedNode]) throws {
+            let names = nodes.map(\.member.name)
+            try run.cluster.ask {
+                $0.broker.place(topic: "t", partition: 0, on: names, isDryRun: false, completion: $1)
+            }
+            run.pass(seconds: 5)
+        }
+        try run.createTopic()
+        try assign(to: [holder])
+        try run.writeRecords(3)
+        holder.stop()
+        try run.damage(file("t-0", ".members", on: holder), on: holder)
+        try holder.start()
+        try assign(to: [holder, added])
+        let error = #expect(throws: NodeError.self) { try run.acceptLoss(of: "t-0", on: holder) }
+        #expect(error?.description.contains("assign it to this node alone with Server topics reassign") == true)
+        try holder.start()
+        try assign(to: [holder])
+        try run.acceptLoss(of: "t-0", on: holder)
+        try expectAllData(run)
+    }
+
     @Test func movingTheOldestCopyAway() throws {
         let run = try filled(size: 1)
         run.stop()

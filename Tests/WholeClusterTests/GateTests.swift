@@ -162,6 +162,23 @@ private let second = SimulatedTime.second
         #expect(hasSaid("the scrub has found damage", node) && !hasSaid("--accept-loss", node))
     }
 
+    @Test func aRestartMendsAReplicaThatAsksForOne() throws {
+        let cluster = try filled(seed: 3, size: 1)
+        let node = cluster.nodes[0]
+        func asksForRestart() -> Bool { node.advice.drain().contains { $0.message.remedy == .restart } }
+        for number in 0..<7 {
+            node.fileSystem.failReads(1, pathSuffixes: Self.storeFiles)
+            _ = try read(key: 20 * number, at: node)
+            cluster.world.run(for: 5 * second)
+        }
+        try #require(cluster.world.run(for: 10 * second) { asksForRestart() })
+        try #require(!isInOrder(cluster))
+        node.stop()
+        try node.start()
+        #expect(cluster.world.run(for: 2 * second) { isInOrder(cluster) })
+        try expectAllKeys(cluster)
+    }
+
     // MARK: damage on every node
 
     @Test(arguments: [2, 3] as [UInt64]) func haltedReplicasKeepTheirFilesAndServeStaleReads(seed: UInt64) throws {
