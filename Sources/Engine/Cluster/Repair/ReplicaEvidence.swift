@@ -17,6 +17,8 @@ struct ReplicaEvidence {
     private var wholeSince: UInt64?
     /// A pass that began before this time proves nothing, because a read has failed since.
     private var doubtedAt: UInt64 = 0
+    /// The latest time before which a pass that somebody waits for must not have begun.
+    private(set) var neededSince: UInt64 = 0
     /// The time before which no further pass is queued; `.max` while one is queued or runs.
     private(set) var nextCheck: UInt64 = 0
     /// Whether the last pass has found altered or missing files. Any other failure may pass.
@@ -34,6 +36,8 @@ struct ReplicaEvidence {
     mutating func doubt(now: UInt64) { (wholeSince, doubtedAt) = (nil, now) }
 
     mutating func note(hasWrongBytes: Bool) { self.hasWrongBytes = hasWrongBytes }
+
+    mutating func noteNeed(ofPassSince time: UInt64) { neededSince = max(neededSince, time) }
 
     mutating func beginCheck() { nextCheck = .max }
 

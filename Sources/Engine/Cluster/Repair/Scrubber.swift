@@ -14,12 +14,16 @@ final class Scrubber: HostPart {
     private static let repeatDelay: UInt64 = 1_000_000_000
     /// The checks that take turns. A large replica then delays no small one, and many checks don't all end last.
     private static let concurrentChecks: Int = 4
+    /// Nanoseconds after it was queued in which a check begins anew for a later request. Replicas meet their faults
+    /// together, and the peers would otherwise wait for two passes.
+    private static let restartTime: UInt64 = 5_000_000_000
 
     /// One pass over one replica.
     private struct Job {
         weak var group: Group?
         /// Whether the pass was requested, and is no part of the regular round.
         let isCheck: Bool
+        var queuedAt: UInt64 = 0
         /// The next step, and when the first one began.
         var progress: (step: ScrubStep, began: UInt64, installCount: Int)?
         /// When a step that has failed is repeated.
@@ -53,13 +57,14 @@ final class Scrubber: HostPart {
     func check(_ group: Group) {
         guard now >= group.evidence.nextCheck, group.snapshots != nil else { return }
         group.evidence.beginCheck()
-        checks.append(Job(group: group, isCheck: true))
+        checks.append(Job(group: group, isCheck: true, queuedAt: now))
     }
 
     /// Whether a pass that began at `time` or later has found a replica whole. If not, one is queued: ask again.
     func proves(_ group: Group, since time: UInt64) -> Bool {
         guard group.damage == nil, group.halt == nil else { return false }
         if group.evidence.isWhole(since: time) { return true }
+        group.evidence.noteNeed(ofPassSince: time)
         check(group)
         return false
     }
@@ -71,6 +76,11 @@ final class Scrubber: HostPart {
         guard reading == nil, var job = nextJob() else { return }
         guard let group = job.group, groups.isRunning(group), let snapshots = group.snapshots else { return }
         guard !job.isOutdated else { return end(job, of: group, resting: Self.repeatDelay) }
+        let needed = group.evidence.neededSince
+        if job.isCheck, job.repeatAt == nil, job.progress?.began ?? 0 < needed, needed < job.queuedAt + Self.restartTime
+        {
+            job.progress = nil
+        }
         let progress = job.progress ?? (ScrubStep(through: group.core.durableIndex), now, snapshots.installCount)
         job.progress = progress
         reading = job
