@@ -253,7 +253,7 @@ extension TransactionAnswer {
         desk.mark(16, number: 2, commits: false)
         desk.mark(16, number: 3, commits: false)
         try desk.restart()
-        for number: UInt64 in [2, 3] { #expect(desk.hold(9, by: 16, number: number).reason == .invalidState) }
+        for number: UInt64 in [2, 3] { #expect(desk.hold(9, by: 16, number: number).reason == .fenced) }
         #expect(desk.offset == 5 && desk.groups.heldTransactions.isEmpty)
     }
 

@@ -80,7 +80,9 @@ struct HeldOffsets: Sendable {
         let known = transactions[transaction.producerID]
         let isContinued = known?.transaction == transaction && known?.isOpen == true
         guard isContinued || transaction.number > known?.transaction.number ?? 0 else {
-            return TransactionRefusal(.invalidState, "the transaction has ended before its offsets came")
+            // It was open when its number was asked for, and a producer that waits for this answer has not ended it.
+            return TransactionRefusal(
+                .fenced, "the transaction has timed out, or another instance has ended it, before its offsets came")
         }
         let replaced = Set(offsets.map(\.value.partition))
         let earlier = isContinued ? known?.offsets ?? [] : []
