@@ -205,6 +205,20 @@ private let second = SimulatedTime.second
         #expect(hasSaid("is rebuilt", damaged) && !hasSaid("--accept-loss", damaged))
     }
 
+    /// The bytes are in the partition's name, in a space, and in the cluster's id.
+    @Test(arguments: [16, 22, 42] as [UInt64]) func aFlippedBitInEachOwnerFileCostsNoReplica(byte: UInt64) throws {
+        let run = try records(on: cluster(seed: 2, scrubs: false))
+        let before = try run.nodes[0].fileSystem.readFile("data/events-0/owner")
+        for node in run.nodes {
+            node.stop()
+            try node.fileSystem.damage("data/events-0/owner", at: byte, mask: 4)
+        }
+        try run.cluster.heal()
+        #expect(try run.keys(of: TransactionRun.left).count == 20)
+        #expect(run.nodes.flatMap { $0.reports.texts(of: .damagedReplica) } == [])
+        #expect(try run.nodes.allSatisfy { try $0.fileSystem.readFile("data/events-0/owner") == before })
+    }
+
     @Test func aTornOwnerFileCostsNoReplica() throws {
         let run = try records(on: cluster(seed: 2, scrubs: false))
         let node = run.nodes[0]

@@ -395,7 +395,7 @@ final class TransactionRun {
         try #require(oracle.problems == [], sourceLocation: place)
         #expect(try stableOffset() == committed, sourceLocation: place)
         #expect(try openParts() == [], sourceLocation: place)
-        // A start may find a flipped bit in a log's `owner`. That replica is closed until a peer grants its rebuild.
+        // A start may find a flipped digit in a log's `owner`. That replica is closed until a peer grants its rebuild.
         try wait("all replicas to open", seconds: 10, at: place) { nodes.allSatisfy { $0.refusal == nil } }
     }
 }
