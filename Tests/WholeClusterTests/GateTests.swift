@@ -327,6 +327,18 @@ private let second = SimulatedTime.second
         #expect(try run.keys(of: TransactionRun.left).count == 20)
     }
 
+    @Test func theTargetOfAMoveMendsVotersThatAreAllDamaged() throws {
+        let run = try records(on: SimulatedCluster(seed: 2))
+        let (staying, leaving, added) = (run.nodes[0], run.nodes[1], run.nodes[2])
+        try run.place(TransactionRun.left, on: [staying, leaving])
+        try run.make(staying, lead: TransactionRun.left)
+        run.world.run(for: 2 * second)
+        try flipFirstEntry(in: "data/events-0", on: [staying, leaving], isBelowCache: true)
+        try run.place(TransactionRun.left, on: [staying, added])
+        #expect(hasSaid("is rebuilt", staying) && !hasSaid("Server recover", staying))
+        #expect(try run.keys(of: TransactionRun.left).count == 20)
+    }
+
     @Test func aNewReplicaThatWaitsForItsLeaderIsNotCalledDamaged() throws {
         let run = try records(on: SimulatedCluster(seed: 2))
         let (holder, added) = (run.nodes[0], run.nodes[1])
