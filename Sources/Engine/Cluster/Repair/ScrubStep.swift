@@ -27,7 +27,7 @@ struct ScrubStep: Sendable {
     private(set) var byteCount: Int = 0
     /// Nil while the pass goes on.
     private(set) var verdict: ScrubVerdict?
-    /// Whether the verdict rests on a read that the device has refused, and not on wrong bytes.
+    /// Whether the verdict rests on a read that has failed, and not on wrong bytes.
     private(set) var mayPass: Bool = false
     /// The files of metadata that the last step has repaired.
     private(set) var mended: Result<[String], any Error> = .success([])
@@ -52,7 +52,7 @@ struct ScrubStep: Sendable {
             (state, byteCount) = (count == nil ? nil : position, count ?? 0)
         } catch {
             verdict = error.isDamage ? .damagedState(error.description) : .unknown(error.description)
-            mayPass = error.mayPass
+            mayPass = error.mayPass || !error.isDamage
         }
     }
 
