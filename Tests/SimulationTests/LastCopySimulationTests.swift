@@ -91,6 +91,44 @@ import Testing
         #expect(partition(on: target)?.offsets == 0..<6 && report.lostOffsets.joined().count <= 1)
     }
 
+    @Test func anOnlyReplicaThatIsDamagedWhileItGrowsNamesTheWayBack() throws {
+        let holder = try fill(replicas: 1)
+        holder.stop()
+        try holder.start()
+        settle()
+        try holder.fileSystem.damage(Self.segment, at: 500, mask: 4)
+        place(on: cluster.nodes, through: holder)
+        holder.stop()
+        try holder.start()
+        try wait { holder.refusal?.contains("assign it to this node alone") == true }
+        place(on: [holder], through: holder)
+        holder.stop()
+        let report = try GroupRepair.acceptLoss(
+            of: "t-0", on: (holder.member, holder.formed), in: "data", fileSystem: holder.fileSystem)
+        try holder.start()
+        try wait { leader === holder && partition(on: holder)?.offsets == 0..<6 }
+        #expect(report.lostOffsets.joined().count <= 1)
+    }
+
+    @Test(arguments: [segment, "data/node/raft/t-0@16.state"])
+    func anOnlyReplicaAdvisesNothingUntilAMajorityConfirmsIt(missing: String) throws {
+        let holder = try fill(replicas: 1)
+        for node in cluster.nodes { node.stop() }
+        try holder.fileSystem.rename(missing, to: "away")
+        try holder.start()
+        settle()
+        #expect(Set(holder.advice.drain().map(\.message.remedy)) == [.startNodes])
+        try cluster.heal()
+        settle()
+        #expect(holder.advice.drain().map(\.message.remedy).filter { $0 != .startNodes } == [.acceptLoss])
+        holder.stop()
+        holder.reports.removeAll()
+        try holder.fileSystem.rename("away", to: missing)
+        try holder.start()
+        try wait { leader === holder && partition(on: holder)?.offsets == 0..<6 }
+        #expect(holder.reports.texts(of: .damagedReplica) == [])
+    }
+
     @Test func aReplicaWhosePeersHaveLeftIsNotSetAside() throws {
         let holder = try fill(replicas: 3)
         place(on: [holder], through: holder)

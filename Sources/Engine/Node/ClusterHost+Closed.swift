@@ -43,10 +43,14 @@ extension Remedy {
         case .acceptLoss:
             "restore a backup, or stop this node and keep what is readable with: \(repair) --accept-loss \(replica) "
                 + data
+        case .reassign:
+            "its other replicas never caught up: restore a backup, or assign it to this node alone with Server topics "
+                + "reassign. Then stop this node and keep what is readable with: \(repair) --accept-loss \(replica) "
+                + data
         case .recover:
             "no intact replica is left: check the disks. Then restore a backup, or stop all nodes and make a new "
-                + "cluster from the one with the highest TERM and LAST ENTRY, which loses all that it lacks. To "
-                + "compare them, run on each: Server recover \(data)"
+                + "cluster from the one with the highest TERM and LAST ENTRY for \(replica), which loses all that it "
+                + "lacks. To compare them, run on each: Server recover \(data)"
         case .replaceMember:
             "restore the file from a backup, or remove this member from the cluster and add it again with an empty "
                 + "data folder"

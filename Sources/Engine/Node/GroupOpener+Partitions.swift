@@ -61,7 +61,7 @@ extension GroupOpener {
         let files = GroupFiles(
             name: partition.stem, folder: partition.logFolder, isIndexed: partition.isCoordinator,
             initial: partition.initial, segmentBytes: partition.settings.segmentBytes,
-            isOnlyReplica: partition.isOnlyReplica)
+            isOnlyReplica: partition.isOnlyReplica, isConfirmed: partition.isConfirmed)
         do throws(NodeError) {
             return try allowingForBadSectors(in: files) { () throws(NodeError) in
                 try open(partition, files, repair: repair)

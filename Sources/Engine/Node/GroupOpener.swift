@@ -50,6 +50,8 @@ struct GroupOpener: Sendable {
         var segmentBytes: UInt64?
         /// The controller has placed the group on this node alone.
         var isOnlyReplica = false
+        /// False while the controller may have placed it anew.
+        var isConfirmed: Bool = true
         /// The name used in messages.
         var title: String { isIndexed ? name : folder }
     }
@@ -243,7 +245,15 @@ struct GroupOpener: Sendable {
     /// Whether the cluster has several voters and the group is not placed on this node alone.
     func hasPeers(_ files: GroupFiles) -> Bool { !files.isOnlyReplica && members.current.voters.count > 1 }
 
+    private func knowsPeers(_ files: GroupFiles) -> Bool { files.isConfirmed || members.current.voters.count == 1 }
+
     private func refusal(_ files: GroupFiles, _ why: String, _ remedy: Remedy) -> NodeError {
+        guard knowsPeers(files) else {
+            diagnostics.note(Advice(replica: files.title, remedy: .startNodes))
+            return .refused(
+                replica: files.title,
+                why: "\(why): the remedy depends on where its replicas are now, and is logged once a majority is up")
+        }
         diagnostics.note(Advice(replica: files.title, remedy: remedy))
         return .refused(replica: files.title, why: "\(why): \(remedy.words(for: files.title, in: options.directory))")
     }
@@ -259,8 +269,9 @@ struct GroupOpener: Sendable {
         _ files: GroupFiles, _ state: HardStateFile, _ why: String, mayLackEnd: Bool = false, isInLog: Bool = false
     ) -> NodeError {
         guard hasPeers(files) else {
-            return refusal(
-                files, "\(why); there is no other replica to rebuild it from, so it stays closed", .acceptLoss)
+            let isCertain = knowsPeers(files)
+            let state = isCertain ? "there is no other replica to rebuild it from, so it" : "it"
+            return refusal(files, "\(why); \(state) stays closed", .acceptLoss)
         }
         do throws(SegmentedLogError) {
             // Files that an operator puts back may lack entries, such as those that only the journal had.

@@ -71,9 +71,9 @@ public enum GroupRepair {
             let replica = "\(name) --data \(directory.shellWord)"
             throw NodeError.inconsistent(
                 "the cluster has \(cluster.membership.voters.count) voters, and \(name) is not on this node alone: "
-                    + "start this node, and follow its log; to rebuild the replica from the others, run: Server "
-                    + "storage repair --rebuild \(replica); if a partition's other replicas never caught up, first "
-                    + "assign it to this node alone with Server topics reassign")
+                    + "start this node, and follow its log; if a partition's other replicas never caught up, first "
+                    + "assign it to this node alone with Server topics reassign; to rebuild the replica from the "
+                    + "others, run: Server storage repair --rebuild \(replica)")
         }
     }
 

@@ -20,8 +20,10 @@ struct HeldPartition: Hashable, Sendable {
     var target: GroupTarget?
     /// The other nodes that hold a replica; nil if any member may.
     var peers: [NodeID]?
-    /// Whether the partition is to have one replica, and no other node has held it from the start.
-    var mayBeOnlyCopy: Bool = false
+    /// What helps if this replica is damaged, and no other one is intact.
+    var lastResort: Remedy = .recover
+    /// False while the assignment may be outdated. Any member may then have a replica, or none.
+    var isConfirmed: Bool = true
 
     /// Nil if the partition is not assigned to `node`.
     init?(_ number: UInt32, of topic: TopicRecord, on node: NodeID) {
@@ -37,7 +39,9 @@ struct HeldPartition: Hashable, Sendable {
         settings = topic.settings
         target = topic.target(of: number)
         peers = target.map { ($0.voters + $0.learners + $0.leaving).filter { $0 != node } }
-        mayBeOnlyCopy = record.replicas.count == 1 && !record.founders.contains { $0 != node && record.isHeld(by: $0) }
+        if !record.replicas.isEmpty, !record.founders.contains(where: { $0 != node && record.isHeld(by: $0) }) {
+            lastResort = record.replicas.count == 1 ? .acceptLoss : record.isMoving ? .reassign : .recover
+        }
     }
 
     /// Describes a partition that still has files here but is no longer assigned to this node.
@@ -74,10 +78,9 @@ struct HeldPartition: Hashable, Sendable {
     /// Whether no other node holds a replica, not even one that is joining or leaving.
     var isOnlyReplica: Bool { peers?.isEmpty == true }
 
-    /// The description while the assignment may be outdated. Any member may then have a replica.
     var unconfirmed: HeldPartition {
         var held = self
-        (held.peers, held.mayBeOnlyCopy) = (nil, false)
+        (held.isConfirmed, held.lastResort) = (false, .recover)
         return held
     }
 

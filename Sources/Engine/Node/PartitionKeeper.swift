@@ -267,8 +267,8 @@ final class PartitionKeeper: Sendable {
             host.beginElection(of: held.group)
         case .failure(let error):
             host.keepClosed(
-                held.group, named: held.title, after: error, peers: held.peers,
-                lastResort: held.mayBeOnlyCopy ? .acceptLoss : .recover
+                held.group, named: held.title, after: error, peers: held.isConfirmed ? held.peers : nil,
+                lastResort: held.lastResort
             ) { [self] in openAgain(held.group, repair: $0) }
             // The failed attempt has given its share of the budget back.
             if !isOverBudget { openOverBudget(atMost: 1) }

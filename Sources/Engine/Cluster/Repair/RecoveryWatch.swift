@@ -69,7 +69,8 @@ final class RecoveryWatch: HostPart {
                 ? "\(name) waits for an intact replica to lead it. Start all nodes with a replica, and read their "
                     + "logs. If all of them say this, then " + context.callbacks.remedy(name, .recover)
                 : "\(name) has no leader, and this replica may have lost entries that the others lack. Start all nodes "
-                    + "with a replica. If it then has no leader either, those entries are gone: "
+                    + "with a replica. If it is moving here, follow the log of the node that it comes from. Otherwise, "
+                    + "if it still has no leader, those entries are gone: "
                     + context.callbacks.remedy(name, .acceptLoss))
         context.diagnostics.note(Advice(replica: name, remedy: hasNothingToAccept ? .startNodes : .acceptLoss))
     }

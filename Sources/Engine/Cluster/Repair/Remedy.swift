@@ -10,6 +10,8 @@ package enum Remedy: String, Sendable {
     case rebuild
     /// Continue without the data that the replica has lost.
     case acceptLoss
+    /// Assign the partition to this node alone, and then accept the loss, because its other replicas never caught up.
+    case reassign
     /// Restore a backup, or make a new cluster from what this node can read, because no replica is intact.
     case recover
     /// Remove the member and add it again with an empty folder, because it has lost a term and a vote.

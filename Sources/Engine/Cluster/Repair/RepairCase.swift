@@ -117,7 +117,9 @@ struct RepairCase {
         if verdicts.contains(nil) { return dueRemedy(.startNodes, now: now) }
         guard now >= lastAbsence + Self.operatorDelay else { return nil }
         guard verdicts.contains(.follows) || verdicts.contains(.needed) else {
-            return dueRemedy(verdicts.contains(.older) ? .rebuild : lastResort, now: now)
+            if verdicts.contains(.older) { return dueRemedy(.rebuild, now: now) }
+            let isOnlyCopy = verdicts.allSatisfy { $0 == .incomplete }
+            return dueRemedy(lastResort == .reassign && !isOnlyCopy ? .recover : lastResort, now: now)
         }
         // An intact follower would have taken over by now, if it did not need this leader's damaged files first.
         return Self.isRecent(lastUnserved, now: now) ? dueRemedy(.rebuild, now: now) : nil

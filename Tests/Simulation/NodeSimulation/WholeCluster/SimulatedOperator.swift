@@ -92,7 +92,7 @@ final class SimulatedOperator {
         case .startNodes:
             // The supervisor starts all nodes anyway.
             return false
-        case .recover,
+        case .recover, .reassign,
             .acceptLoss where site.servers.count == 1:
             reportedLost.insert(name)
             return false
