@@ -1,6 +1,6 @@
 // A small file beside the segments that names the log's group. Young logs look alike, so without it a folder restored
 // to the wrong place would be served as another topic. It only guards against operator mistakes: a file that is
-// missing, incomplete or has a flipped bit is rewritten. Blocks.
+// missing, incomplete or has a flipped bit outside the group's number is rewritten. Blocks.
 import Cluster
 import FileIO
 import SegmentedLog

@@ -103,7 +103,7 @@ struct ReplicaRemains {
             if folder != logFolder, names.holdsRecords {
                 let owner = try LogOwner.read(in: folder, OverlayFileSystem(over: fileSystem))
                 if owner == nil { unnamedCopies.append(folder) }
-                guard let owner, owner.group == names.group, owner.title == names.title else { continue }
+                guard let owner, owner.group == names.group else { continue }
             }
             let found = try log(in: folder)
             logs.append(found)
