@@ -113,6 +113,11 @@ import Testing
     @Test(arguments: [segment, "data/node/raft/t-0@16.state"])
     func anOnlyReplicaAdvisesNothingUntilAMajorityConfirmsIt(missing: String) throws {
         let holder = try fill(replicas: 1)
+        // With a new term the node stores how far the controller's log is committed, so it knows `t` at a start.
+        for node in cluster.nodes.prefix(2) {
+            holder.node?.administration.transfer(group: nil, to: node.member.name) { _ in }
+            cluster.world.run(for: Self.timeout / 30)
+        }
         for node in cluster.nodes { node.stop() }
         try holder.fileSystem.rename(missing, to: "away")
         try holder.start()
