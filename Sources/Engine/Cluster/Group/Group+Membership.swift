@@ -37,7 +37,7 @@ extension Group {
     ) -> Bool {
         guard core.role == .leader, !isTransferring else { return false }
         let target = target(orElse: all)
-        // A damaged leader drops no replica. It still promotes the new ones, of which one may be the last that is whole.
+        // A damaged leader drops no replica. It still promotes the new ones, as one may be the last that is whole.
         let mayRemove = mayRemove && (damage == nil || target.leaving.isEmpty)
         let step = members.nextStep(
             towards: target, core: core, applied: applier.applied, mayRemove: mayRemove, mayAdd: mayAdd,
