@@ -53,9 +53,11 @@ import Testing
     }
 
     /// Sends one request on a new connection and returns the raw answer.
-    private func raw(_ port: Int, _ method: String, _ path: String, _ body: [UInt8]) async throws -> String {
+    private func raw(
+        _ port: Int, _ method: String, _ path: String, _ body: [UInt8], fields: String = ""
+    ) async throws -> String {
         let client = try LoopbackClient(port: port)
-        let head = "\(method) \(path) HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
+        let head = "\(method) \(path) HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\(fields)"
         try await client.send(Array("\(head)Content-Length: \(body.count)\r\n\r\n".utf8) + body)
         return try await client.receiveAll()
     }
@@ -262,6 +264,33 @@ import Testing
         try await withServer(store) { port in
             let answer = try await raw(port, "GET", "/put?key=busy&val=1", [])
             #expect(answer.hasPrefix("HTTP/1.1 503") && answer.lowercased().contains("retry-after: 1\r\n"))
+        }
+    }
+
+    @Test(arguments: ["Sec-Fetch-Site: none", "Sec-Fetch-Site: same-origin", "User-Agent: Mozilla/5.0 (X11)"])
+    func aBrowserWritesOnlyByTheButton(field: String) async throws {
+        try await withServer { port in
+            // The value begins with a combining mark after its `<`.
+            let query = "?key=%3Cb%3E&val=%3C%CC%B8i%26%0A"
+            let page = try await raw(port, "GET", "/put" + query, [], fields: field + "\r\n")
+            #expect(page.hasPrefix("HTTP/1.1 403") && page.contains(#"<form method="post"><button>"#), "\(page)")
+            #expect(page.contains(">&#60;b&#62;</pre>") && page.contains(">&#60;\u{338}i&#38;\\n</pre>"), "\(page)")
+            #expect(page.contains("frame-ancestors 'none'"))
+            for path in ["//put", "/put/"] { _ = try await raw(port, "GET", path + query, [], fields: field + "\r\n") }
+            #expect(try await ask(port, "GET", "/get?key=%3Cb%3E").status == 404)
+
+            let pressed = try await raw(
+                port, "POST", "/put" + query, [], fields: field + "\r\nOrigin: http://localhost\r\n")
+            #expect(pressed.hasPrefix("HTTP/1.1 200"), "\(pressed)")
+            #expect(try await ask(port, "GET", "/get?key=%3Cb%3E").status == 200)
+        }
+    }
+
+    @Test(arguments: ["User-Agent: curl/8.14.1", "User-Agent: Mozilla/5.0 PowerShell/7.5", "Sec-Fetch-Mode: cors"])
+    func aProgramWritesByGet(field: String) async throws {
+        try await withServer { port in
+            let answer = try await raw(port, "GET", "/put?key=a&val=b", [], fields: field + "\r\n")
+            #expect(answer.hasSuffix(#"{"success":true,"index":1}"#), "\(answer)")
         }
     }
 

@@ -124,7 +124,7 @@ extension Authenticator {
         ("127.0.0.1:80", "Origin", "http://127.0.0.1:80", true), ("[::1]:80", "Sec-Fetch-Site", "none", true),
         ("node.example", "Accept", "*/*", true), ("rebound.example", "Accept", "*/*", false),
         ("localhost:80", "Origin", "http://localhost:81", false), ("localhost", "Origin", "null", false),
-        ("localhost", "Sec-Fetch-Site", "same-site", false), ("10.0.0.1", "User-Agent", "Mozilla/5.0", false),
+        ("localhost", "Sec-Fetch-Site", "same-site", false), ("localhost", "Sec-Fetch-Site", "cross-site", false),
     ])
     func otherSitesAreRefused(host: String, name: String, value: String, isAllowed: Bool) throws {
         var request = HTTPRequest(method: .get, scheme: "http", authority: host, path: "/put?key=a&val=b")

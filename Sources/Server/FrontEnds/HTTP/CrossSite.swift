@@ -16,14 +16,7 @@ enum CrossSite {
     /// - Parameter hostNames: see ``AccessSettings/hostNames``.
     static func refusal(of request: HTTPRequest, hostNames: Set<String>?) -> AccessRefusal? {
         let (fields, authority) = (request.headerFields, request.authority ?? "")
-        if let site = fields[fetchSite] {
-            guard site == "same-origin" || site == "none" else { return foreign }
-        } else if request.method == .get, isBrowser(fields[.userAgent] ?? ""),
-            request.path?.drop(while: { $0 == "/" }).hasPrefix("put") == true
-        {
-            // Over plain HTTP beyond loopback, a browser does not say which page has asked for an image.
-            return AccessRefusal(.denied, "a browser may not write by GET here; use PUT or POST")
-        }
+        if let site = fields[fetchSite], site != "same-origin", site != "none" { return foreign }
         if let origin = fields[.origin]?.lowercased() {
             let own = authority.lowercased()
             guard origin == "https://" + own || origin == "http://" + own else { return foreign }
@@ -33,9 +26,12 @@ enum CrossSite {
             .denied, "this node does not know the name in Host; use localhost, or give the name with --advertise")
     }
 
-    /// PowerShell's user agent begins like a browser's.
-    private static func isBrowser(_ agent: String) -> Bool {
-        agent.hasPrefix("Mozilla/") && !agent.contains("PowerShell/")
+    /// Whether a browser has sent the request. Over plain HTTP beyond loopback, only its user agent shows that.
+    static func isFromBrowser(_ request: HTTPRequest) -> Bool {
+        if request.headerFields.contains(fetchSite) { return true }
+        guard let agent = request.headerFields[.userAgent] else { return false }
+        // PowerShell's user agent begins like a browser's.
+        return agent.hasPrefix("Mozilla/") && !agent.contains("PowerShell/")
     }
 
     /// With DNS rebinding, a site points its own name at the node and so becomes the same origin. It can't do that with

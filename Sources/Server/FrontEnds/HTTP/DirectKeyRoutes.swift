@@ -94,7 +94,7 @@ extension DirectKeyRoutes {
         let mark = target.firstIndex(of: UInt8(ascii: "?"))
         let (path, method) = (target[..<(mark ?? target.endIndex)], head.method)
         guard let found = Self.routes.first(where: { $0.path.elementsEqual(path) && $0.methods.contains(method) }),
-            found.route.headerRules.problem(of: head) == nil,
+            found.route.headerRules.problem(of: head) == nil, !found.route.needsConfirmation(head),
             CrossSite.refusal(of: head, hostNames: authenticator.settings.hostNames) == nil,
             let caller = authenticator.knownCaller(fields[.authorization], on: connection)
         else { return nil }

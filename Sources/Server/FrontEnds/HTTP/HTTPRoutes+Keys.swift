@@ -1,5 +1,5 @@
 // The key routes behind Hummingbird, for the requests that ``DirectKeyRoutes`` passes on: those with new credentials, a
-// large or chunked body, or a mistake. The route table has admitted and counts them.
+// large or chunked body, or a mistake, and a browser's `GET /put`. The route table has admitted and counts them.
 import AccessControl
 import FrontEndKit
 import HTTPTypes
@@ -23,6 +23,9 @@ extension HTTPRoutes {
         let query = try route.parameters(request.uri.query)
         let body = route.readsBody(by: request.method) ? try await HTTPBody.bytes(of: request, context) : nil
         let operation = try route.operation(query, body)
+        if route.needsConfirmation(request.head), case .write(.put(let key, let value), _) = operation {
+            return WritePage(key: key, value: value).response
+        }
         let answer = try await layer.perform(
             operation, caller: context.caller, on: context.channel.eventLoop, hold: context.holdAnswer
         ) {

@@ -51,6 +51,11 @@ enum KeyRoute: CaseIterable {
 
     var headerRules: HeaderRules { HeaderRules(writesByGet: self == .put) }
 
+    /// Whether a request gets a ``WritePage`` instead of being done. A browser's GET never writes.
+    func needsConfirmation(_ request: HTTPRequest) -> Bool {
+        self == .put && request.method == .get && CrossSite.isFromBrowser(request)
+    }
+
     func metrics(in operations: KeyMetrics) -> OperationMetrics {
         switch self {
         case .get: operations.get
