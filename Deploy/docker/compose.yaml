@@ -19,6 +19,8 @@ x-node: &node
 
 x-settings: &settings
   STRATA_INSECURE_LISTEN: "true"
+  # HTTP refuses other names than these, localhost, IP addresses and names without a dot, such as node1.
+  STRATA_HOST_NAMES: "host.docker.internal,host.containers.internal"
   # etcd's clients need history.
   STRATA_HISTORY: "on"
 

@@ -29,6 +29,15 @@ peers() {
     done
 }
 
+# Prints the names of the two services and of this pod, in each form that the cluster's DNS resolves.
+host_names() {
+    service=${domain%%.*}
+    zone=${domain#*.}
+    for host in "$set_name" "$service" "$name.$service"; do
+        printf '%s\n' "$host" "$host.${zone%%.*}" "$host.${zone%%.*}.svc" "$host.$zone"
+    done
+}
+
 # Prints the name of the first peer that answers, and then its `cluster status`.
 cluster() {
     for peer in $(peers); do
@@ -79,7 +88,8 @@ run() {
         keep_users &
     fi
     STRATA_PEERS=$(peers | sed 's/$/:9092/' | paste -s -d , -)
-    export STRATA_PEERS STRATA_ID="$name" STRATA_ADVERTISE="$name.$domain" STRATA_DATA="$data"
+    STRATA_HOST_NAMES=$(host_names | paste -s -d , -)${STRATA_HOST_NAMES:+,$STRATA_HOST_NAMES}
+    export STRATA_PEERS STRATA_HOST_NAMES STRATA_ID="$name" STRATA_ADVERTISE="$name.$domain" STRATA_DATA="$data"
     exec strata
 }
 

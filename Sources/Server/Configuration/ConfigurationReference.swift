@@ -40,7 +40,7 @@ package enum ConfigurationReference {
             range.lowerBound == 0 ? nil : "At least \(range.lowerBound)."
         case .number(let range, _): "Range: \(range.lowerBound) to \(range.upperBound)."
         case .faults: "Kinds: \(DiskFault.Kind.allCases.map(\.rawValue).joined(separator: ", ")); some take `=number`."
-        case .text, .address, .peers, .advertised, .flag, .word, .version: nil
+        case .text, .address, .peers, .advertised, .hostNames, .flag, .word, .version: nil
         }
     }
 
@@ -129,6 +129,10 @@ package enum ConfigurationReference {
         | `node1.example:9092,peers=10.0.0.1:7004` | the same, but another address for the listener `peers` |
 
         The listeners' names are `grpc`, `http`, `resp` and `peers` (the `tcp` transport between nodes).
+
+        Unless a node requires TLS, HTTP and etcd's gateway answer only under the node's own names. That keeps web pages
+        from reaching it by DNS rebinding. These are the hosts of `address`, `http` and `advertise`, IP addresses, names
+        without a dot, and `*.localhost`. Add others, such as a load balancer's, to `host.names`.
 
         If a node listens on all interfaces and has no `--advertise`:
 

@@ -32,6 +32,8 @@ package struct ServerConfiguration: Sendable {
     package var tls: TLSSettings?
     /// See ``checkExposure()``.
     package var allowsInsecureListen = false
+    /// The items of `--host-names`; see ``acceptedHostNames``.
+    private(set) var hostNames: [String] = []
     package var connectionLimits = ConnectionLimits()
     package var access = AccessSettings()
     package var kafka: KafkaSettings = KafkaSettings()
@@ -114,6 +116,7 @@ package struct ServerConfiguration: Sendable {
         tls = tlsSettings
         if tlsSettings == nil { try Self.refuseTLSSchemes(text) }
         allowsInsecureListen = try text(.insecureListen) == "true"
+        hostNames = Setting.items(try text(.hostNames) ?? "")
         connectionLimits = try ConnectionLimits(text)
         peerPort = try text(.peerPort).flatMap { Int($0) } ?? 0
         // A member of a cluster opens only the listeners that it was given, so that three fit on one host.

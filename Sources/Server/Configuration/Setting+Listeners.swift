@@ -19,6 +19,10 @@ extension Setting {
         "insecure", "listen", kind: .flag, standard: "false",
         help: "Listen beyond loopback without requiring TLS and credentials. Anybody who connects controls the cluster."
     )
+    static let hostNames: Setting = Setting(
+        "host", "names", kind: .hostNames, standard: "none",
+        help: "Further names by which clients reach the node, separated by commas. Without required TLS, HTTP "
+            + "refuses a name that is neither among these nor in the node's addresses.")
     static let limitConnections = Setting(
         "limit", "connections", kind: .number(0...10_000_000, unit: "connections"),
         standard: "\(ConnectionLimits().connectionsMax)",
@@ -28,7 +32,8 @@ extension Setting {
         help: "The most open connections from one IP address; 0: no limit.")
 
     package static let ofListeners = [
-        tlsCertificate, tlsKey, tlsAuthority, tlsMode, insecureListen, limitConnections, limitClientConnections,
+        tlsCertificate, tlsKey, tlsAuthority, tlsMode, insecureListen, hostNames, limitConnections,
+        limitClientConnections,
     ]
 }
 
@@ -39,6 +44,7 @@ package struct ListenerOptions: ParsableArguments {
     @Option(help: Setting.tlsAuthority.flagHelp) package var tlsAuthority: String?
     @Option(help: Setting.tlsMode.flagHelp) var tlsMode: String?
     @Flag(help: Setting.insecureListen.flagHelp) var insecureListen = false
+    @Option(help: Setting.hostNames.flagHelp) var hostNames: String?
     @Option(help: Setting.limitConnections.flagHelp) var limitConnections: String?
     @Option(help: Setting.limitClientConnections.flagHelp) var limitClientConnections: String?
 
@@ -47,8 +53,8 @@ package struct ListenerOptions: ParsableArguments {
     package var given: [(Setting, String?)] {
         [
             (.tlsCertificate, tlsCertificate), (.tlsKey, tlsKey), (.tlsAuthority, tlsAuthority), (.tlsMode, tlsMode),
-            (.insecureListen, insecureListen ? "true" : nil), (.limitConnections, limitConnections),
-            (.limitClientConnections, limitClientConnections),
+            (.insecureListen, insecureListen ? "true" : nil), (.hostNames, hostNames),
+            (.limitConnections, limitConnections), (.limitClientConnections, limitClientConnections),
         ]
     }
 }

@@ -22,6 +22,8 @@ package struct Setting: Hashable, Sendable {
         case peers
         /// See ``Advertised``.
         case advertised
+        /// Domain names, without ports.
+        case hostNames
         case flag
         /// One of the given words.
         case word([String])
@@ -220,6 +222,7 @@ extension Setting {
             "host:port or a host, and <listener>=host:port for "
                 + Advertised.Listener.allCases.map(\.rawValue).joined(separator: ", ")
                 + ": a list of strings, or one string with commas"
+        case .hostNames: "host names without scheme or port: a list of strings, or one string with commas"
         case .flag: "true or false"
         case .version: "a version such as 3.5.24"
         case .word(let words): "one of " + words.joined(separator: ", ")
@@ -259,7 +262,7 @@ extension Setting {
         let text = TypedValue.trimmed(typed)
         switch kind {
         case .text: return try TypedValue.path(typed)
-        case .name, .address, .peers, .advertised, .version: return text
+        case .name, .address, .peers, .advertised, .hostNames, .version: return text
         case .faults: return TypedValue.word(text)
         case .flag: return (try? TypedValue.flag(text)).map { "\($0)" } ?? text
         case .word(let words): return TypedValue.choice(text, among: words) ?? text
@@ -280,6 +283,7 @@ extension Setting {
         case .address: (try? ListenAddress(parsing: text)) != nil
         case .peers: Self.items(text).allSatisfy(Self.isPeer)
         case .advertised: Advertised(items: Self.items(text)) != nil
+        case .hostNames: Self.items(text).allSatisfy(Self.isHostName)
         case .flag: text == "true" || text == "false"
         case .word(let words): words.contains(text)
         case .version: Self.isVersion(text)
@@ -303,6 +307,10 @@ extension Setting {
         let parts = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard let address = parts.last, (try? ListenAddress(parsing: String(address))) != nil else { return false }
         return parts.count == 1 || isName(String(parts[0]))
+    }
+
+    private static func isHostName(_ text: String) -> Bool {
+        text.split(separator: ".", omittingEmptySubsequences: false).allSatisfy { isName(String($0)) }
     }
 
     /// Clients parse the version as a semantic version, whose numbers have no sign and no leading zero.

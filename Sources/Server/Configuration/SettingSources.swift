@@ -217,7 +217,8 @@ extension SettingValues {
         switch (setting.kind, value) {
         case (_, .number(let digits)): typed = digits
         case (.flag, .bool(let flag)), (.word, .bool(let flag)): typed = "\(flag)"
-        case (.peers, .array(let items)), (.advertised, .array(let items)), (.faults, .array(let items)):
+        case (.peers, .array(let items)), (.advertised, .array(let items)), (.hostNames, .array(let items)),
+            (.faults, .array(let items)):
             typed = joined(items)
         case (_, .string(let bytes)): typed = String(decoding: bytes, as: UTF8.self)
         default: typed = nil

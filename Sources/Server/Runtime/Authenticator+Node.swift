@@ -14,11 +14,7 @@ extension Authenticator {
         logger: Logger
     ) throws -> Authenticator {
         var settings = configuration.access
-        // A node beyond loopback is reached by names that it can't know.
-        if !configuration.isSecured, !configuration.allowsInsecureListen, let http = configuration.http {
-            let told = configuration.advertised.address(of: .http, bound: http)
-            settings.hostNames = [http.host.lowercased(), told.host.lowercased()]
-        }
+        settings.hostNames = configuration.acceptedHostNames
         if settings.mode == .optional {
             logger.warning("a caller without credentials may do everything; switch to --auth-mode require")
         }

@@ -41,8 +41,11 @@ def defaults(part):
                 part.check(f"etcd's gateway on the {listener} port refuses {field}", "HTTP/1.1 403" in text, text)
         # RESP is the listener that gives least away, for the moment in which it is open.
         wide = ["--resp", f"0.0.0.0:{node.ports['resp']}"]
-        node.flags = wide + ["--insecure-listen"]
+        node.flags = wide + ["--insecure-listen", "--host-names", "own.example"]
         node.restart()
+        for host, wanted in (("own.example", "200"), ("rebound.example", "403")):
+            status, text = run("curl", "-q", "-sSi", "-H", f"Host: {host}", f"http://{node.address('http')}/healthz")
+            part.check(f"with --insecure-listen, {host} gets {wanted}", f"HTTP/1.1 {wanted}" in text, text)
         check_exposure(part, node, "off", True)
         part.eventually("--insecure-listen is warned of",
                         lambda: re.search("warning.*insecure-listen", node.log.read_text()))

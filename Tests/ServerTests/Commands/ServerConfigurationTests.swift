@@ -24,6 +24,18 @@ import Testing
         }
     }
 
+    @Test func aNodeWithoutTLSKnowsItsNames() throws {
+        // This member has no HTTP listener, but its gRPC port serves etcd's gateway.
+        let member = try configuration([
+            "address": "own.example:7001", "peers": "other.example:7001", "advertise": "told.example",
+            "insecure.listen": "true", "host.names": "Front.Example, second.example",
+        ])
+        #expect(member.acceptedHostNames == ["own.example", "told.example", "front.example", "second.example"])
+        for wrong in ["a.example:80", "http://a.example", "*.example", "a.example,,b.example"] {
+            #expect(throws: ServerError.self, "\(wrong)") { try configuration(["host.names": wrong]) }
+        }
+    }
+
     @Test func aPeerMayBeGivenByName() throws {
         let found = try configuration([
             "address": "127.0.0.1:7001", "peers": "node2=127.77.1.2:7002, 127.0.0.1:7003", "peer.port": "7004",

@@ -123,6 +123,7 @@ extension Authenticator {
     @Test(arguments: [
         ("127.0.0.1:80", "Origin", "http://127.0.0.1:80", true), ("[::1]:80", "Sec-Fetch-Site", "none", true),
         ("node.example", "Accept", "*/*", true), ("rebound.example", "Accept", "*/*", false),
+        ("Node.Example.:80", "Accept", "*/*", true), ("rebound.example.", "Accept", "*/*", false),
         ("localhost:80", "Origin", "http://localhost:81", false), ("localhost", "Origin", "null", false),
         ("localhost", "Sec-Fetch-Site", "same-site", false), ("localhost", "Sec-Fetch-Site", "cross-site", false),
     ])

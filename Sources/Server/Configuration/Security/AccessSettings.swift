@@ -35,8 +35,8 @@ package struct AccessSettings: Sendable {
     package var userRate: Rate
     /// 0: no limit.
     package var userConnectionsMax: Int
-    /// The domain names, in lower case, that `Host` may hold besides local ones; nil for any. No flag sets them. The
-    /// node derives them from its HTTP addresses when it is neither secured nor started with --insecure-listen.
+    /// The domain names, in lower case, that `Host` may hold besides local ones; nil for any. A node takes them from
+    /// ``ServerConfiguration/acceptedHostNames`` once its addresses are settled.
     package var hostNames: Set<String>?
 
     package init(

@@ -32,6 +32,15 @@ extension ServerConfiguration {
         Exposure(tls: tls?.mode, auth: access.mode.rawValue, isInsecureListen: allowsInsecureListen && !isSecured)
     }
 
+    /// The value of ``AccessSettings/hostNames``. If TLS is required, the browser itself refuses a name that is not in
+    /// the certificate. gRPC's port counts too, because it serves etcd's gateway.
+    package var acceptedHostNames: Set<String>? {
+        guard tls?.mode != .require else { return nil }
+        let addresses = [address, http].compactMap(\.self) + advertised.addresses.values
+        let names = hostNames + addresses.map(\.host) + [advertised.host].compactMap(\.self)
+        return Set(names.map { ($0.hasSuffix(".") ? String($0.dropLast()) : $0).lowercased() })
+    }
+
     /// Fails when a listener would be open to the network without security. May wait for the resolver.
     package func checkExposure() throws(ServerError) {
         if isSecured || allowsInsecureListen { return }

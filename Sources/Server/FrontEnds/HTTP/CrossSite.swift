@@ -1,6 +1,5 @@
 // Keeps the pages of other sites from using a visitor's browser against a node. The browser reaches loopback and
-// private networks, and presents its client certificate by itself. The rules apply with and without security, but DNS
-// rebinding is not stopped under --insecure-listen, where the node can't know its names.
+// private networks, and presents its client certificate by itself. The rules apply with and without security.
 //
 // A program that sends none of a browser's fields must not be affected, except by the rule for `Host`.
 import FrontEndKit
@@ -23,7 +22,7 @@ enum CrossSite {
         }
         guard let hostNames, !isOwn(authority, hostNames) else { return nil }
         return AccessRefusal(
-            .denied, "this node does not know the name in Host; use localhost, or give the name with --advertise")
+            .denied, "this node does not know the name in Host; use its address, or add the name to --host-names")
     }
 
     /// Whether a browser has sent the request. Over plain HTTP beyond loopback, only its user agent shows that.
@@ -40,7 +39,7 @@ enum CrossSite {
         let dot = UInt8(ascii: ".")
         let host = authority.utf8.prefix { $0 != UInt8(ascii: ":") }
         if !host.contains(dot) || host.allSatisfy({ $0 == dot || (0x30...0x39).contains($0) }) { return true }
-        let name = String(decoding: host, as: UTF8.self).lowercased()
+        let name = String(decoding: host.dropLast(host.last == dot ? 1 : 0), as: UTF8.self).lowercased()
         return name.hasSuffix(".localhost") || names.contains(name)
     }
 }
