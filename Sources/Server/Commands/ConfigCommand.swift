@@ -53,7 +53,9 @@ package struct ConfigCommand: AsyncParsableCommand {
         }
 
         /// Makes the checks of a starting node. A port may be in use, because the node may be running.
-        static func check(_ node: ServerConfiguration) throws {
+        static func check(_ given: ServerConfiguration) throws {
+            var node = given
+            try node.settleStoredData(on: PosixFileSystem())
             try node.checkExposure()
             var name = node.id
             if let tls: TLSSettings = node.tls {

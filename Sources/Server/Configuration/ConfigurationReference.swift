@@ -146,6 +146,15 @@ package enum ConfigurationReference {
         A node resolves a peer's name for each new connection, at most twice a second. So a peer may come back with
         another IP address. While a lookup is slow or fails, the node uses the name's last known address.
 
+        ## The data folder
+
+        Without `data`, a new node makes the folder `data`, or `data/<id>` if it has an `id`. A node that already lives
+        in `data` stays there when you give it its name. The node refuses to start, and says what to give, if:
+
+        - the folder belongs to a node of another name (a new member with `peers` takes `data/<id>` instead);
+        - the folder holds no node, but one of its subfolders does;
+        - `engine` differs from the engine that has stored the keys.
+
         ## History
 
         [History](../Use/Keys.md#history) is on or off for the whole cluster. The leader of the key-value group applies

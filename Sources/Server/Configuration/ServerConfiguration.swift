@@ -62,7 +62,10 @@ package struct ServerConfiguration: Sendable {
     package var featureLevel = FeatureLevel.supported
     /// Injected disk faults. The last one is the layer nearest to the node.
     package var faults: [DiskFault]
+    /// The data folder; see ``settleStoredData(on:)``.
     package var data: String
+    let isDataGiven: Bool
+    let isEngineGiven: Bool
     package var logLevel: Logger.Level
     package var logFormat = LogFormat.text
     /// The folder of benchmark reports that the console offers.
@@ -128,7 +131,9 @@ package struct ServerConfiguration: Sendable {
             try text(.resp).map { try ListenAddress(parsing: $0) }
             ?? (alone ? ListenAddress(host: ListenAddress.loopback, port: 6379) : nil)
         faults = Setting.items(try text(.fault) ?? "").compactMap { DiskFault(parsing: $0) }
-        data = try text(.data) ?? id.map { "data/\($0)" } ?? "data"
+        data = try text(.data) ?? id.map { "\(Self.defaultFolder)/\($0)" } ?? Self.defaultFolder
+        isDataGiven = settings.given(.data) != nil
+        isEngineGiven = settings.given(.engine) != nil
         logLevel = try text(.logLevel).flatMap { Logger.Level(rawValue: $0) } ?? .info
         if let word = try text(.logFormat) { logFormat = .init(rawValue: word) ?? logFormat }
         consoleReports = try text(.consoleReports)

@@ -106,7 +106,7 @@ package struct Setting: Hashable, Sendable {
         help: "The transport between nodes: tcp (framed, faster) or grpc.")
     package static let engine = Setting(
         "engine", kind: .words(StorageEngineKind.self), standard: "lsm",
-        help: "The storage engine for keys: lsm or hashlog.")
+        help: "The storage engine for keys: lsm or hashlog. An existing data folder keeps its engine.")
     static let history: Setting = Setting(
         "history", kind: .word(["off", "on"]), standard: "as the cluster has it; off at first",
         help: "Whether old revisions of keys are kept, for reads and watches from the past: off or on; the same on all "

@@ -39,10 +39,11 @@ struct ServeCommand: AsyncParsableCommand {
         try configuration.checkListeners()
         try configuration.checkExposure()
         let certificates = try configuration.tls.map { try NodeCertificates($0, node: configuration.id) }
-        if let file = configuration.traceFile { try TraceFile.check(file, data: configuration.data) }
         FreedMemory.startReturning(within: configuration.memoryBytes)
         let descriptors = DescriptorLimit.raise()
         let backend = IOBackend.ofServer(configuration.runtimeOptions.io)
+        try configuration.settleStoredData(on: backend.fileSystem)
+        if let file = configuration.traceFile { try TraceFile.check(file, data: configuration.data) }
         let seed = UInt64.random(in: 0...UInt64.max)
         var fileSystem = backend.fileSystem
         for fault in configuration.faults {

@@ -3,6 +3,7 @@
 package import ArgumentParser
 import Base
 import Foundation
+import PosixIO
 package import ServerConfig
 
 package struct DoctorCommand: AsyncParsableCommand {
@@ -19,7 +20,8 @@ package struct DoctorCommand: AsyncParsableCommand {
     package init() {}
 
     package func run() async throws {
-        let configuration = try node.sources().effective().configuration()
+        var configuration = try node.sources().effective().configuration()
+        try configuration.settleStoredData(on: PosixFileSystem())
         let options = try security.clientOptions()
         var findings = [
             MachineChecks.openFiles(),
