@@ -132,20 +132,23 @@ package struct ServerConfiguration: Sendable {
             ?? (alone ? ListenAddress(host: ListenAddress.loopback, port: 6379) : nil)
         faults = Setting.items(try text(.fault) ?? "").compactMap { DiskFault(parsing: $0) }
         data = try text(.data) ?? id.map { "\(Self.defaultFolder)/\($0)" } ?? Self.defaultFolder
-        isDataGiven = settings.given(.data) != nil
-        isEngineGiven = settings.given(.engine) != nil
+        (isDataGiven, isEngineGiven) = (settings.given(.data) != nil, settings.given(.engine) != nil)
         logLevel = try text(.logLevel).flatMap { Logger.Level(rawValue: $0) } ?? .info
         if let word = try text(.logFormat) { logFormat = .init(rawValue: word) ?? logFormat }
         consoleReports = try text(.consoleReports)
         access = try AccessSettings(text, tls: tls?.mode, data: data)
         kafka = try KafkaSettings(text)
         etcd = try EtcdSettings(text)
-        traceFile = try text(.traceFile)
-        if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
+        try readTracing(text)
         try readReplication(text)
         try readRuntimeOptions(text)
         try readHistory(text)
         try readMemory(text)
+    }
+
+    private mutating func readTracing(_ text: (Setting) throws -> String?) rethrows {
+        traceFile = try text(.traceFile)
+        if let number = try text(.traceSampling).flatMap({ UInt64($0) }) { traceSampling = number }
     }
 
     private mutating func readMemory(_ text: (Setting) throws -> String?) throws {
