@@ -46,13 +46,14 @@ def own_network():
     run("ip", "link", "set", "lo", "up")
 
 
-def call(address, method, path, body=None, tls=None, port=8080):
+def call(address, method, path, body=None, tls=None, port=8080, name=None):
     """An HTTP call to a node: status and text; 0 when nobody answers."""
     connection = (
         http.client.HTTPSConnection(address, port, timeout=5, context=tls) if tls
         else http.client.HTTPConnection(address, port, timeout=5))
     try:
-        connection.request(method, path, body, {"Content-Type": "application/json"} if body else {})
+        headers = {"Content-Type": "application/json"} if body else {}
+        connection.request(method, path, body, headers | ({"Host": name} if name else {}))
         answer = connection.getresponse()
         return answer.status, answer.read().decode()
     except OSError as error:
