@@ -286,7 +286,7 @@ let package = Package(
         part(
             "ServerCommands", in: "Server/Commands",
             [
-                "AccessControl", "Base", "Broker", "BuildInfo", "Cluster", "CommandOptions", "ConsumerGroups",
+                "AccessControl", "Base", "Broker", "BuildInfo", "CLinux", "Cluster", "CommandOptions", "ConsumerGroups",
                 "DocumentInput", "FileIO", "FrontEndKit", "IOBackend", "KeyValue", "PosixIO", "ProcessLimits", "Raft",
                 "SegmentedLog", "ServerConfig", "Storage", "StrataClient", "StrataNode", "StrataProtocol", "UserInput",
                 arguments, grpcTransport, http1, signals,

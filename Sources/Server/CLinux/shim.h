@@ -1,8 +1,9 @@
-// The calls of Linux that an event loop needs, and that Swift's Glibc module lacks.
+// The calls of Linux that an event loop and `Server lock` need, and that Swift's Glibc module lacks.
 #pragma once
 #include <stdint.h>
 #include <sys/epoll.h>
 #include <sys/eventfd.h>
+#include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/timerfd.h>
 
@@ -27,3 +28,6 @@ static inline int strata_set_alarm(int alarm, uint64_t nanoseconds) {
     struct itimerspec time = {{0, 0}, {nanoseconds / 1000000000, nanoseconds ? nanoseconds % 1000000000 : 1}};
     return timerfd_settime(alarm, TFD_TIMER_ABSTIME, &time, 0);
 }
+
+// Makes this process the parent of every descendant whose own parent ends.
+static inline int strata_adopt_orphans(void) { return prctl(PR_SET_CHILD_SUBREAPER, 1UL, 0UL, 0UL, 0UL); }

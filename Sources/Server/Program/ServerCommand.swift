@@ -31,6 +31,7 @@ package struct ServerCommand: AsyncParsableCommand {
         StandardStreams.prepare()
         ProgramName.adopt(as: .server)
         do {
+            if let job = JobGuard(arguments: CommandLine.arguments) { Foundation.exit(try job.run()) }
             try await run(CommandLine.arguments.dropFirst())
             try StandardOutput.check()
         } catch let error as CommandError {

@@ -1,19 +1,19 @@
-// The command of `Server lock`. It gets a process group of its own, so that signals reach its children too. In the
-// foreground of a terminal it stays in this program's group, because only that group may read the terminal.
+// The command of `Server lock`, as the holder of the lock sees it. It runs below a ``JobGuard``. If one of the two
+// processes is killed, the other ends the job.
 import Foundation
 import ServerConfig
 import Synchronization
 import UnixSignals
 import UserInput
 
-/// A child process that ends when its task is cancelled.
+/// A job that ends when its task is cancelled.
 final class GuardedProcess: Sendable {
     private enum State: Equatable {
         case waiting
         /// A signal came before the start.
         case refused
-        /// The process is not reaped yet, so its id can't belong to another.
-        case running(pid_t)
+        /// With this end of the pipe to the guard.
+        case running(pipe: Int32)
         case ended
     }
 
@@ -36,9 +36,6 @@ final class GuardedProcess: Sendable {
     private let arguments: [String]
     /// The descriptors that the command inherits: those that were open before the client connected.
     private let inherited: Set<Int32> = GuardedProcess.openDescriptors
-    private let sharesTerminal: Bool = [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO].contains {
-        tcgetpgrp($0) == getpgrp()
-    }
     private let state: Mutex<State> = Mutex(.waiting)
 
     init(_ arguments: [String]) { self.arguments = arguments }
@@ -49,90 +46,80 @@ final class GuardedProcess: Sendable {
     /// - Returns: false if the command has not started. It then never will.
     func passOn(_ signal: Int32) -> Bool {
         state.withLock { if $0 == .waiting { $0 = .refused } }
-        // The terminal sends these two to the whole group.
-        if !sharesTerminal || signal != SIGINT && signal != SIGQUIT { send(signal) }
+        send(UInt8(signal))
         return wasStarted
     }
 
-    /// Runs the command. Cancellation sends it SIGTERM, and SIGKILL after `grace`.
+    /// Runs the command. Cancellation sends SIGTERM to it and all its descendants, and SIGKILL after `grace`.
     /// - Returns: its exit status, as a shell reports it.
     func run(adding variables: [String: String], killingAfter grace: Duration) async throws -> Int32 {
         try Task.checkCancellation()
-        var pid: pid_t = 0
-        let failure = try state.withLock { state in
+        let family = try ProcessFamily()
+        let pid = try state.withLock { state in
             guard state == .waiting else { throw CancellationError() }
-            let failure = spawn(&pid, adding: variables)
-            state = failure == 0 ? .running(pid) : .ended
-            return failure
+            let (pid, pipe) = try startGuard(adding: variables, grace: grace)
+            state = .running(pipe: pipe)
+            return pid
         }
-        guard failure == 0 else {
-            let reason = String(cString: strerror(failure)).lowercased()
-            StandardError.write(line: "\(ProgramName.server): '\(arguments[0])' can't be run: \(reason)")
-            return failure == ENOENT ? 127 : 126
+        let heartbeats = Task {
+            while (try? await Task.sleep(for: grace)) != nil { send(JobGuard.heartbeat) }
         }
-        await withTaskCancellationHandler {
-            await Self.end(of: pid)
+        let status = await withTaskCancellationHandler {
+            await Self.end(of: pid, in: family, grace: grace)
         } onCancel: {
-            send(SIGTERM)
-            Task {
-                try await Task.sleep(for: grace)
-                send(SIGKILL)
-            }
+            closePipe()
         }
-        // The command's children must not go on without the lock either.
-        if Task.isCancelled { send(SIGKILL) }
-        state.withLock { $0 = .ended }
-        var status: Int32 = 0
-        waitpid(pid, &status, 0)
-        return status & 0x7F == 0 ? (status >> 8) & 0xFF : 128 + (status & 0x7F)
+        heartbeats.cancel()
+        closePipe()
+        return status
     }
 
-    private func send(_ signal: Int32) {
-        state.withLock { if case .running(let pid) = $0 { kill(sharesTerminal ? pid : -pid, signal) } }
+    private func startGuard(
+        adding variables: [String: String], grace: Duration
+    ) throws(CommandError) -> (pid: pid_t, pipe: Int32) {
+        func failed(_ code: Int32) -> CommandError {
+            .failed("the command can't be started: \(String(cString: strerror(code)).lowercased())")
+        }
+        var ends: [Int32] = [0, 0]
+        guard pipe(&ends) == 0 else { throw failed(errno) }
+        defer { close(ends[0]) }
+        _ = fcntl(ends[1], F_SETFD, FD_CLOEXEC)
+        _ = fcntl(ends[1], F_SETFL, O_NONBLOCK)
+        let spawn = Spawn(
+            arguments: JobGuard.arguments(pipe: ends[0], grace: grace, command: arguments), variables: variables,
+            closed: Self.openDescriptors.subtracting(inherited).subtracting(ends), blocksSignals: true)
+        var pid: pid_t = 0
+        let failure = spawn.start("/proc/self/exe", &pid)
+        guard failure == 0 else {
+            close(ends[1])
+            throw failed(failure)
+        }
+        return (pid, ends[1])
     }
 
-    /// Waits on a thread of its own until the process has ended, and does not reap it.
-    private static func end(of pid: pid_t) async {
-        await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
+    /// A write fails only if the guard has ended, or has read nothing for thousands of heartbeats.
+    private func send(_ byte: UInt8) {
+        state.withLock { if case .running(let pipe) = $0 { _ = write(pipe, [byte], 1) } }
+    }
+
+    /// Makes the guard end the job.
+    private func closePipe() {
+        state.withLock { state in
+            if case .running(let pipe) = state { close(pipe) }
+            state = .ended
+        }
+    }
+
+    /// Waits on a thread of its own until the guard has ended. If it was killed, this ends the job.
+    private static func end(of pid: pid_t, in family: ProcessFamily, grace: Duration) async -> Int32 {
+        await withCheckedContinuation { (continuation: CheckedContinuation<Int32, Never>) in
             Thread.detachNewThread {
-                var end = siginfo_t()
-                while waitid(P_PID, id_t(pid), &end, WEXITED | WNOWAIT) < 0, errno == EINTR {}
-                continuation.resume()
+                var status: Int32 = 0
+                while waitpid(pid, &status, 0) < 0, errno == EINTR {}
+                let signal = status & 0x7F
+                if signal != 0 { family.end(killingAfter: grace) }
+                continuation.resume(returning: signal == 0 ? (status >> 8) & 0xFF : 128 + signal)
             }
         }
-    }
-
-    /// Returns 0, or the number of the error.
-    private func spawn(_ pid: inout pid_t, adding variables: [String: String]) -> Int32 {
-        // If this signal is ignored, the system discards the exit status.
-        signal(SIGCHLD, SIG_DFL)
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        for own in Self.openDescriptors.subtracting(inherited) { posix_spawn_file_actions_addclose(&actions, own) }
-
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        var signals = sigset_t()
-        sigemptyset(&signals)
-        posix_spawnattr_setsigmask(&attributes, &signals)
-        sigaddset(&signals, SIGPIPE)
-        posix_spawnattr_setsigdefault(&attributes, &signals)
-        let grouping = sharesTerminal ? 0 : POSIX_SPAWN_SETPGROUP
-        posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | grouping))
-
-        // Unsafe: the C strings are freed after the call. The environment is copied as bytes, which need not be UTF-8.
-        let line = arguments.map { strdup($0) } + [nil]
-        var environment = variables.map { strdup("\($0.key)=\($0.value)") }
-        var entry = environ
-        while let text = entry.pointee {
-            let name = String(String(cString: text).prefix { $0 != "=" })
-            if variables[name] == nil { environment.append(strdup(text)) }
-            entry += 1
-        }
-        environment.append(nil)
-        defer { for text in line + environment { free(text) } }
-        return posix_spawnp(&pid, arguments[0], &actions, &attributes, line, environment)
     }
 }

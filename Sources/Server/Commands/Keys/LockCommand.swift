@@ -13,8 +13,8 @@ package struct LockCommand: AsyncParsableCommand {
         usage: "\(ProgramName.server) lock <name> [<options>] -- <command> ...",
         discussion: """
             The command runs without a shell. LOCK_TOKEN in its environment is greater for each later holder, and \
-            LOCK_KEY is the holder's key. Signals are passed on. If the lock may be lost, the command gets SIGTERM, \
-            and SIGKILL a tenth of --ttl later.
+            LOCK_KEY is the holder's key. Signals are passed on. If the lock may be lost, the command and all its \
+            descendants get SIGTERM, and SIGKILL a tenth of --ttl later.
 
             The exit status is that of the command, or 75 if --wait has run out, or 1 if the lock was lost.
 

@@ -1,0 +1,88 @@
+// All processes below this one. A process group would not do: a job in a terminal shares its group with others, and any
+// child can leave it. No other process may ever get a signal from here.
+import CLinux
+import Foundation
+import ServerConfig
+import UserInput
+
+/// The descendants of this process. It adopts their orphans, so none of them can leave.
+struct ProcessFamily: Sendable {
+    /// The pause between two looks at the processes.
+    static let pauseMilliseconds: Int32 = 20
+    /// How long SIGKILL is repeated. A process that outlasts it belongs to another user, or is stuck in the kernel.
+    private static let killingTime: Duration = .seconds(5)
+
+    private struct Member {
+        let id: pid_t
+        let parent: pid_t
+        let group: pid_t
+    }
+
+    /// Children that this process had before, as after a shell's `exec`. They and their children are no members.
+    private let strangers: Set<pid_t>
+
+    init() throws(CommandError) {
+        let own = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self")
+        guard own == "\(getpid())", strata_adopt_orphans() == 0 else {
+            throw .failed("the command's processes can't be followed; mount /proc for this process's namespace")
+        }
+        // If this signal is ignored, the system discards the exit statuses.
+        signal(SIGCHLD, SIG_DFL)
+        strangers = Set(Self.all().filter { $0.parent == getpid() }.map(\.id))
+    }
+
+    /// Sends a signal to all members, or to those in one process group.
+    func send(_ signal: Int32, within group: pid_t? = nil) {
+        for member in members() where member.group == group ?? member.group { kill(member.id, signal) }
+    }
+
+    /// Sends SIGTERM to all members, and SIGKILL after `grace`. Blocks until they have ended, and reaps them.
+    func end(killingAfter grace: Duration) {
+        let killing = ContinuousClock.now + grace
+        send(SIGTERM)
+        while !isGone() {
+            if .now >= killing { send(SIGKILL) }
+            guard .now < killing + Self.killingTime else {
+                let ids = members().map { "\($0.id)" }.joined(separator: ", ")
+                return StandardError.write(line: "\(ProgramName.server): these processes can't be ended: \(ids)")
+            }
+            poll(nil, 0, Self.pauseMilliseconds)
+        }
+    }
+
+    /// Asks the kernel where it can, because a look through /proc may miss a process that has just started.
+    private func isGone() -> Bool {
+        var reaped: pid_t
+        repeat { reaped = waitpid(-1, nil, WNOHANG) } while reaped > 0
+        return reaped < 0 || !strangers.isEmpty && members().isEmpty
+    }
+
+    /// Parents come before their children.
+    private func members() -> [Member] {
+        var children = Dictionary(grouping: Self.all().filter { !strangers.contains($0.id) }, by: \.parent)
+        var found = children.removeValue(forKey: getpid()) ?? []
+        var next = 0
+        while next < found.count {
+            found += children.removeValue(forKey: found[next].id) ?? []
+            next += 1
+        }
+        return found
+    }
+
+    /// Leaves out a process that ends while it is read.
+    private static func all() -> [Member] {
+        let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
+        return names.compactMap { pid_t($0) }.compactMap { id -> Member? in
+            let file = open("/proc/\(id)/stat", O_RDONLY | O_CLOEXEC)
+            guard file >= 0 else { return nil }
+            defer { close(file) }
+            var bytes = [UInt8](repeating: 0, count: 256)
+            let count = read(file, &bytes, 256)
+            // The line is `id (name) state parent group …`, and the name may hold any byte.
+            guard count > 0, let end = bytes.lastIndex(of: UInt8(ascii: ")")) else { return nil }
+            let fields = String(decoding: bytes[end..<count], as: UTF8.self).split(separator: " ")
+            guard fields.count > 4, let parent = pid_t(fields[2]), let group = pid_t(fields[3]) else { return nil }
+            return Member(id: id, parent: parent, group: group)
+        }
+    }
+}

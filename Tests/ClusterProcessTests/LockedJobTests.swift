@@ -1,0 +1,88 @@
+// `Server lock` ends its whole job, however the lock is lost, and leaves a job its terminal.
+import Foundation
+import StrataClient
+import SuiteTraits
+import TestSupport
+import Testing
+
+extension ProcessTests {
+    @Suite(.exclusive) struct LockedJobTests {
+        enum Cause: Sendable { case lostKey, holderTerminated, holderKilled, holderSuspended, guardKilled }
+
+        private let cluster: TestCluster
+
+        init() throws {
+            cluster = try TestCluster(size: 1)
+            try cluster.start()
+            _ = try cluster.nodes[0].curlUntilServed("HOST/v1/kv/none")
+        }
+
+        /// Runs a script under the lock. The file `holder` gets the id of `Server lock`.
+        private func start(_ job: String, inTerminal: Bool, input: String = "") throws -> Program {
+            let lock = "echo $$ >holder; exec Server lock job --ttl 6 --endpoint :\(cluster.nodes[0].grpc) -- sh job.sh"
+            for (name, text) in [("lock.sh", lock), ("job.sh", job)] {
+                try (text + "\n").write(toFile: "\(cluster.folder.path)/\(name)", atomically: true, encoding: .utf8)
+            }
+            let line = inTerminal ? "printf '\(input)' | script -qec 'sh lock.sh' /dev/null" : "sh lock.sh"
+            return try Program.startShell(line, folder: cluster.folder.path, name: "lock")
+        }
+
+        private func process(_ name: String) throws -> pid_t {
+            var id: pid_t?
+            try eventually("the file \(name) names a process") {
+                let text = try? String(contentsOfFile: "\(cluster.folder.path)/\(name)", encoding: .utf8)
+                id = text.flatMap { pid_t($0.dropLast()) }
+                return id != nil
+            }
+            return try #require(id)
+        }
+
+        private static let ends: [(Cause, Bool)] = [
+            (.lostKey, true), (.holderTerminated, true), (.holderKilled, true), (.holderKilled, false),
+            (.holderSuspended, false), (.guardKilled, false),
+        ]
+
+        @Test(arguments: ends) func noProcessOfTheJobIsLeft(cause: Cause, inTerminal: Bool) async throws {
+            // The worker is an orphan in a session of its own, and ignores SIGTERM.
+            let job = """
+                echo $PPID >guard
+                (setsid sh -c 'trap "" TERM; echo $$ >worker; exec sleep 300' &)
+                sleep 300
+                """
+            let program = try start(job, inTerminal: inTerminal)
+            let (worker, holder) = (try process("worker"), try process("holder"))
+            switch cause {
+            case .lostKey:
+                let client = try StrataClient(endpoints: ["127.0.0.1:\(cluster.nodes[0].grpc)"])
+                #expect(try await client.deleteKeys(.prefix("job/")) == 1)
+                await client.close()
+            case .holderTerminated: kill(holder, SIGTERM)
+            case .holderKilled: kill(holder, SIGKILL)
+            case .holderSuspended: kill(holder, SIGSTOP)
+            case .guardKilled: kill(try process("guard"), SIGKILL)
+            }
+            try eventually("the worker has ended") { kill(worker, 0) != 0 }
+            if cause == .holderSuspended { kill(holder, SIGCONT) }
+            #expect(try program.wait().status != 0)
+        }
+
+        @Test func aJobReadsItsTerminal() throws {
+            let result = try start("read word; echo got-$word", inTerminal: true, input: "typed\\n").wait()
+            #expect(result.status == 0 && result.output.contains("got-typed"), "\(result.output)")
+        }
+
+        @Test func aServiceThatAJobHasStartedStays() throws {
+            // Foundation waits for every process that has inherited its socket, so this waits for the holder itself.
+            let program = try start("sleep 300 & echo $! >service", inTerminal: false)
+            let (service, holder) = (try process("service"), try process("holder"))
+            try eventually("the holder has ended") {
+                let status = try? String(contentsOfFile: "/proc/\(holder)/stat", encoding: .utf8)
+                return status?.contains(") Z ") ?? true
+            }
+            let status = try String(contentsOfFile: "/proc/\(service)/stat", encoding: .utf8)
+            #expect(!status.contains(") Z "))
+            kill(service, SIGKILL)
+            #expect(try program.wait().status == 0)
+        }
+    }
+}
