@@ -149,6 +149,11 @@ package struct RangeQuery: Hashable, Sendable {
         self.limit = limit
         self.content = content
     }
+
+    /// Whether the store ended a page because of its own limits, and not at the query's.
+    package func isCutShort(_ page: RangePage) -> Bool {
+        page.next != nil && (limit == 0 || page.records.count < limit)
+    }
 }
 
 /// One step of a transaction. Steps that edit a value keep the key's deadline and lease.

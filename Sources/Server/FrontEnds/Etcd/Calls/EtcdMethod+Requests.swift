@@ -105,7 +105,4 @@ extension RangeQuery {
     fileprivate var returnsAllKeys: Bool {
         limit == 0 && modRevisions == 0...UInt64.max && createRevisions == 0...UInt64.max
     }
-
-    /// Whether the store ended a page because of its own limits, and not at the query's.
-    func isCutShort(_ page: RangePage) -> Bool { page.next != nil && (limit == 0 || page.records.count < limit) }
 }
