@@ -59,6 +59,18 @@ extension ProcessTests {
             #expect(try node.curl("HOST/v1/leases/\(lease)").body.contains(#""code":"leaseNotFound""#))
         }
 
+        @Test func aTransactionWithAStepThatFailsChangesNothing() throws {
+            let cluster = try start(size: 1, [])
+            let node = cluster.nodes[0]
+            _ = try json(node, "-X PUT HOST/v1/kv/ada -d 10")
+            _ = try json(node, "-X PUT HOST/v1/kv/bob -d 9.5")
+            let steps = #"[{"op":"increment","key":"ada","by":-5},{"op":"increment","key":"bob","by":5}]"#
+            let answer = try node.curl(#"HOST/v1/txn -d '{"then":\#(steps)}'"#)
+            #expect(answer.status == 409 && answer.body.contains(#""code":"stepFailed""#))
+            #expect(answer.body.contains("step 2 failed: the value is not a whole number"))
+            #expect(try node.curl("HOST/v1/kv/ada") == (200, "10"))
+        }
+
         @Test func rangesArePagedAndWatchedThroughHistory() throws {
             let cluster = try start(size: 1, ["--history", "on"])
             let node = cluster.nodes[0]

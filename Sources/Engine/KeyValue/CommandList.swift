@@ -35,6 +35,7 @@ struct KeyValueCommand {
 
     /// The feature level that this command needs.
     var requiredLevel: UInt32 {
+        if case .request(let request) = action, request.isWhole { return FeatureLevel.wholeTransactions }
         guard chain == nil, !countsValuesOnce else { return FeatureLevel.writeChains }
         return switch action {
         case .write, .increment, .openSession, .closeSession: 0

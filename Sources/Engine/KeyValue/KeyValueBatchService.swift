@@ -78,6 +78,10 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
     /// Whether the cluster's feature level is known to have transactions, but not ``FeatureLevel/databases``.
     var hasOneDatabase: Bool { get }
 
+    /// Whether the cluster's feature level is known to have transactions, but not ``FeatureLevel/wholeTransactions``.
+    /// While the level is unknown, a whole transaction waits for it.
+    var lacksWholeTransactions: Bool { get }
+
     /// The numbers of keys on this node; nil if the store could not be opened.
     var census: KeyCensus? { get }
 }
@@ -91,6 +95,7 @@ extension KeyValueBatchService {
     package var allowsChains: Bool { false }
     package var keepsHistory: Bool { false }
     package var hasOneDatabase: Bool { false }
+    package var lacksWholeTransactions: Bool { false }
     package var census: KeyCensus? { nil }
     package func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? { nil }
     package func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? { nil }

@@ -111,6 +111,7 @@ extension ReplicatedKeyValue {
         let countsValuesOnce = allowsChains
         var list = CommandList.Builder()
         for request in requests {
+            let request = request.isWhole && lacksWholeTransactions ? request.allowingParts : request
             list.append(KeyValueCommand(request, session: session, countsValuesOnce: countsValuesOnce))
         }
         let proposal = WriteRun(list).proposal(each: { [self] result in

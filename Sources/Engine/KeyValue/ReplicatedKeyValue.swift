@@ -141,6 +141,9 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     package var allowsChains: Bool { inbox.allows(FeatureLevel.writeChains) }
     package var keepsHistory: Bool { status.state?.hasHistory == true }
     package var hasOneDatabase: Bool { !inbox.allows(FeatureLevel.databases) && inbox.allows(FeatureLevel.keyspace) }
+    package var lacksWholeTransactions: Bool {
+        inbox.allows(FeatureLevel.keyspace) && !inbox.allows(FeatureLevel.wholeTransactions)
+    }
 
     package func propose(
         _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void

@@ -79,9 +79,26 @@ import Testing
         #expect(etcd.service.output.usedBytes == 0, "the transport counts what it is given")
 
         #expect(throws: EtcdError.rangeTooLarge) { try etcd.range("k", "l") { $0.sortTarget = .mod } }
-        #expect(try etcd.failure(.txn, Txn(then: [.reading("k", "l")])) == EtcdError.rangeTooLarge)
+    }
+
+    @Test func aTransactionReturnsItsWholeRangesOrChangesNothing() throws {
+        let etcd = try SteppedEtcd()
+        let keys = (0..<6).map { "k\($0)" }
+        for key in keys { try etcd.put(key, String(repeating: "x", count: 1_000_000)) }
+        let tooMany = Txn(then: Array(repeating: .reading("k", "l"), count: 5) + [.deleting("k", "l")])
+        #expect(try etcd.failure(.txn, tooMany)?.code == .resourceExhausted)
+        for request in [Txn(then: [.reading("k", "l")]), Txn(then: [.reading("k", "l"), .deleting("k", "l")])] {
+            let answer: Etcdserverpb_TxnResponse = try etcd.ask(.txn, request)
+            #expect(answer.responses[0].responseRange.keyTexts == keys && !answer.responses[0].responseRange.more)
+        }
+        #expect(try etcd.range("k", "l").count == 0)
+    }
+
+    @Test func duringAnUpgradeATransactionIsOneThatOlderMembersApplyAlike() throws {
+        let etcd = try SteppedEtcd(level: FeatureLevel.wholeTransactions - 1)
+        for number in 0..<5 { try etcd.put("k\(number)", String(repeating: "x", count: 1_000_000)) }
         let written: Etcdserverpb_TxnResponse = try etcd.ask(.txn, Txn(then: [.reading("k", "l"), .putting("z")]))
-        #expect(written.responses[0].responseRange.more && written.responses[0].responseRange.count == 11)
+        #expect(written.responses[0].responseRange.more && written.responses[0].responseRange.kvs.count == 4)
     }
 
     @Test func largeRequestsThatWaitAreBoundedAndSmallOnesPass() throws {

@@ -35,9 +35,9 @@ final class SteppedEtcd {
     /// - Parameter signedIn: the caller of all calls without credentials.
     init(
         history: Bool = true, settings: EtcdSettings = EtcdSettings(), memory: MemoryBudget = .unlimited,
-        signedIn: Caller? = nil
+        signedIn: Caller? = nil, level: UInt32 = FeatureLevel.supported
     ) throws {
-        node = try SteppedNode(history: history)
+        node = try SteppedNode(level: level, history: history)
         source.change { $0.history = history ? .on : .off }
         let store = ForgetfulStore(node.keys)
         self.store = store

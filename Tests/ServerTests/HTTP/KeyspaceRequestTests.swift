@@ -60,6 +60,16 @@ import Testing
         }
     }
 
+    @Test func onlyATransactionThatCannotWriteGetsPages() throws {
+        let get = #"{"op":"get","prefix":"a"}"#
+        let reading = try transaction(#"{"then":[\#(get)]}"#)
+        #expect(reading == KeyTransaction(then: [.range(RangeQuery(.prefix([97]), limit: 100))]))
+        let writing = try transaction(
+            #"{"then":[\#(get),{"op":"get","prefix":"a","limit":3}],"else":[{"op":"delete","prefix":"a"}]}"#)
+        #expect(writing.isWhole)
+        #expect(writing.success == [.range(RangeQuery(.prefix([97]))), .range(RangeQuery(.prefix([97]), limit: 3))])
+    }
+
     /// The stream breaks after each byte in turn. The next one has the events of a revision in another order.
     @Test func aWatchResumesAnywhere() throws {
         let changes = [("a", 5), ("c", 6), ("a", 6), ("b", 6), ("a", 8), ("b", 8)].map {

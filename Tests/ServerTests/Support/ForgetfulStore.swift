@@ -27,6 +27,7 @@ final class ForgetfulStore: KeyValueBatchService {
     var allowsChains: Bool { real.allowsChains }
     var keepsHistory: Bool { real.keepsHistory }
     var hasOneDatabase: Bool { real.hasOneDatabase }
+    var lacksWholeTransactions: Bool { real.lacksWholeTransactions }
     var readsAtOnce: Bool { real.readsAtOnce }
     var census: KeyCensus? { real.census }
 

@@ -78,6 +78,9 @@ public enum FeatureLevel {
     /// Comparisons of the names in a range of keys (target 7).
     package static let nameComparisons: UInt32 = 8
 
+    /// Transactions of keys that are refused if a step fails or a range does not fit (bit 1 of their options).
+    package static let wholeTransactions: UInt32 = 10
+
     /// Maintenance that deletes the rows of deadlines which no key has any more (its kind 4).
     package static let droppedDeadlines: UInt32 = 8
 

@@ -1,5 +1,6 @@
 // A transaction compares keys, and then runs one of two lists of steps. All its writes have one revision. A step sees
-// the steps before it. A step that fails changes nothing and does not undo the others; a refusal undoes everything.
+// the steps before it. A refusal undoes everything. A step that fails refuses a whole transaction; in any other it
+// changes nothing and does not undo the others, as in Redis's MULTI.
 package import Cluster
 
 /// Comparisons, and the steps to run if all of them hold and if not.
@@ -12,6 +13,9 @@ package struct KeyTransaction: Hashable, Sendable {
     package var seesEarlierSteps: Bool
     /// Makes the outermost transaction go through the log, whatever its steps are.
     package var reservation: Reservation?
+    /// Whether the outermost transaction is refused if a step fails, or if a range has more records than the answer can
+    /// hold. Its ranges may fill the whole answer. ``whole`` sets it.
+    package var isWhole: Bool = false
 
     package init(
         if comparisons: [KeyComparison] = [], then success: [TransactionStep], else failure: [TransactionStep] = [],
@@ -197,8 +201,8 @@ package struct RangePage: Hashable, Sendable {
     package var records: [KeyRecord]
     /// With `countsAll` or `.count`, the keys of the range; else those returned.
     package var count: Int
-    /// Where the next page begins, if the limit or the size of an answer ended this one. A page may be short. In any
-    /// order but that of ascending keys, it is the key of the first record that was left out.
+    /// Where the next page begins, if the limit or the size of an answer ended this one. A page may be short, except in
+    /// a whole transaction. In any order but that of ascending keys, it is the key of the first record left out.
     package var next: [UInt8]?
 
     package init(records: [KeyRecord] = [], count: Int = 0, next: [UInt8]? = nil) {

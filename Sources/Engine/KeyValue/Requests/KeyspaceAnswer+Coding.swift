@@ -61,7 +61,7 @@ private enum ResultKind: UInt8 { case range, put, deleted, number, bytes, done, 
 
 private enum RefusalKind: UInt8 {
     case compacted, futureRevision, historyIsOff, needsOrder, leaseNotFound, leaseExists, leaseNotPermitted
-    case keyNotFound, invalid, tooLarge, exhausted
+    case keyNotFound, invalid, tooLarge, exhausted, stepFailed
 }
 
 extension KeyspaceFieldWriter {
@@ -147,6 +147,10 @@ extension KeyspaceFieldWriter {
         case .invalid(let reason): self.refusal(.invalid, because: reason)
         case .tooLarge(let reason): self.refusal(.tooLarge, because: reason)
         case .exhausted(let reason): self.refusal(.exhausted, because: reason)
+        case .stepFailed(let step, let failure):
+            choice(RefusalKind.stepFailed)
+            integer(step)
+            choice(failure)
         }
     }
 
@@ -212,6 +216,7 @@ extension KeyspaceFieldReader {
         case .invalid: try .invalid(text())
         case .tooLarge: try .tooLarge(text())
         case .exhausted: try .exhausted(text())
+        case .stepFailed: try .stepFailed(number: integer(), choice())
         }
     }
 

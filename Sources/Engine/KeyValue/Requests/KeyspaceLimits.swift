@@ -12,7 +12,7 @@ package enum KeyspaceLimits {
     /// The size of an encoded answer.
     package static let answerBytesMax: Int = 24 * 1024 * 1024
     /// The size of a page of a range. A full page names the key at which the next page begins. A page always holds at
-    /// least one record, and a list of keys without a limit may fill the whole answer.
+    /// least one record. A list of keys without a limit may fill the answer, and so may a whole transaction's range.
     package static let pageBytesMax: Int = 4 * 1024 * 1024
     /// The keys that a transaction visits in ranges while it is applied from the log; more are refused as too large.
     /// One page also ends after this many keys.

@@ -20,6 +20,8 @@ extension KeyspaceRefusal: CustomStringConvertible {
             "the lease has keys that this user may not write; revoke it as a user who may, or let it run out"
         case .keyNotFound:
             "the key does not exist, so it has no value or lease to keep; give both"
+        case .stepFailed(let number, _):
+            "the transaction changed nothing, because its step \(number) failed"
         case .invalid(let reason), .tooLarge(let reason), .exhausted(let reason):
             reason
         }

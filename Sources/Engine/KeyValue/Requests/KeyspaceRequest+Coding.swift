@@ -44,6 +44,20 @@ private enum TargetKind: UInt8 {
     case value, modRevision, createRevision, version, lease, lastChange, database, names
 }
 
+/// The last byte of a transaction: bit 0 is `seesEarlierSteps`, and bit 1 is `isWhole`.
+private enum TransactionOptions: UInt8 {
+    case plain, seesEarlierSteps, whole, wholeAndSeesEarlierSteps
+
+    init(of transaction: KeyTransaction) {
+        switch (transaction.isWhole, transaction.seesEarlierSteps) {
+        case (false, false): self = .plain
+        case (false, true): self = .seesEarlierSteps
+        case (true, false): self = .whole
+        case (true, true): self = .wholeAndSeesEarlierSteps
+        }
+    }
+}
+
 enum ExpiryKind: UInt8 { case never, unchanged, after, at }
 
 enum ConditionKind: UInt8 { case always, absent, present, value }
@@ -90,7 +104,7 @@ extension KeyspaceFieldWriter {
         list(transaction.comparisons) { $0.comparison($1) }
         list(transaction.success) { $0.step($1) }
         list(transaction.failure) { $0.step($1) }
-        flag(transaction.seesEarlierSteps)
+        choice(TransactionOptions(of: transaction))
     }
 
     private mutating func comparison(_ comparison: KeyComparison) {
@@ -281,9 +295,13 @@ extension KeyspaceFieldReader {
 
     private mutating func transaction(depth: Int) throws -> KeyTransaction {
         guard depth <= KeyspaceLimits.depthMax else { throw Malformed() }
-        return try KeyTransaction(
+        var transaction = try KeyTransaction(
             if: list { try $0.comparison() }, then: list { try $0.step(depth: depth) },
-            else: list { try $0.step(depth: depth) }, seesEarlierSteps: flag())
+            else: list { try $0.step(depth: depth) })
+        let options: TransactionOptions = try choice()
+        transaction.seesEarlierSteps = options == .seesEarlierSteps || options == .wholeAndSeesEarlierSteps
+        transaction.isWhole = options == .whole || options == .wholeAndSeesEarlierSteps
+        return transaction
     }
 
     private mutating func comparison() throws -> KeyComparison {

@@ -35,6 +35,18 @@ extension KeyspaceRequest {
         }
     }
 
+    /// See ``KeyTransaction/isWhole``.
+    package var isWhole: Bool {
+        if case .transaction(let transaction) = self { transaction.isWhole } else { false }
+    }
+
+    /// The request as members below ``FeatureLevel/wholeTransactions`` can read it.
+    package var allowingParts: KeyspaceRequest {
+        guard case .transaction(var transaction) = self else { return self }
+        transaction.isWhole = false
+        return .transaction(transaction)
+    }
+
     /// Whether the request may delete all keys at once.
     var mayDeleteAll: Bool {
         guard case .transaction(let transaction) = self else { return false }
@@ -90,6 +102,13 @@ extension KeyspaceRequest {
 }
 
 extension KeyTransaction {
+    /// The transaction, to be applied whole or not at all. It needs no mark if no step can fail or be cut short.
+    package var whole: KeyTransaction {
+        var transaction = self
+        transaction.isWhole = contains(step: { $0.mayFallShort })
+        return transaction
+    }
+
     /// Whether a comparison or a step matches, at any depth and in any database. Transactions are entered, not tested.
     fileprivate func contains(
         comparison: (KeyComparison) -> Bool = { _ in false }, step: (TransactionStep) -> Bool
@@ -164,6 +183,15 @@ extension TransactionStep {
         switch self {
         case .range, .anyKey: false
         default: true
+        }
+    }
+
+    /// Whether the step may fail, or return fewer records than it asks for.
+    fileprivate var mayFallShort: Bool {
+        switch self {
+        case .range(let query): query.range.isSpan && query.content != .count
+        case .put(let put): if case .after = put.expiry { true } else { false }
+        default: !isDelete
         }
     }
 

@@ -82,6 +82,8 @@ package enum KeyspaceRefusal: Hashable, Sendable {
     case tooLarge(String)
     /// Too many leases or watches exist.
     case exhausted(String)
+    /// A step of a whole transaction has failed. The steps of its list are counted from 1.
+    case stepFailed(number: Int, StepFailure)
 }
 
 /// An error that ends the evaluation of a request.

@@ -4,7 +4,8 @@ import Base
 
 extension LiveKeys {
     /// Answers a query with at most `capacity` bytes of records, unless the first record alone is larger.
-    mutating func page(_ query: RangeQuery, capacity: Int) throws(KeyspaceError) -> RangePage {
+    /// - Parameter isWhole: whether only `capacity` and the query's limit may end the page.
+    mutating func page(_ query: RangeQuery, capacity: Int, isWhole: Bool) throws(KeyspaceError) -> RangePage {
         let revision = try revision(of: query)
         switch query.range {
         case .key(let key):
@@ -14,16 +15,18 @@ extension LiveKeys {
         case .span(let from, let to):
             guard query.content != .count else { return RangePage(count: try count(from: from, to: to, at: revision)) }
             // The key in `next` needs space too.
-            var builder = PageBuilder(query, capacity: capacity - KeyValueLimits.keyBytesMax - 64)
+            var builder = PageBuilder(query, capacity: capacity - KeyValueLimits.keyBytesMax - 64, isWhole: isWhole)
             let next: [UInt8]?
             let isAscending = query.sortTarget == .key && !query.isDescending
             if isAscending {
                 let withValues = query.content == .records
-                next = try walk(from: from, to: to, at: revision, withValues: withValues, forPageOf: query.limit) {
+                let pageLimit = isWhole ? nil : query.limit
+                next = try walk(from: from, to: to, at: revision, withValues: withValues, forPageOf: pageLimit) {
                     !query.admits($0) || builder.add($0)
                 }
             } else {
-                next = try sorted(query, from: from, to: to, at: revision).first { !builder.add($0) }?.key
+                let records = try sorted(query, from: from, to: to, at: revision, isWhole: isWhole)
+                next = records.first { !builder.add($0) }?.key
             }
             var total = builder.records.count
             if query.countsAll, !isAscending || query.hasFilters {
@@ -89,7 +92,7 @@ extension LiveKeys {
 
     /// The first records of a span in the query's order: those of one page, and at least one more if there are more.
     private mutating func sorted(
-        _ query: RangeQuery, from: [UInt8], to: [UInt8]?, at revision: UInt64?
+        _ query: RangeQuery, from: [UInt8], to: [UInt8]?, at revision: UInt64?, isWhole: Bool
     ) throws(KeyspaceError) -> [KeyRecord] {
         var records: [KeyRecord] = []
         var bytes = 0
@@ -101,7 +104,7 @@ extension LiveKeys {
             bytes += record.answerBytes
             guard bytes > trimBytes else { return true }
             records.sort(by: query.precedes)
-            var builder = PageBuilder(query, capacity: KeyspaceLimits.answerBytesMax)
+            var builder = PageBuilder(query, capacity: KeyspaceLimits.answerBytesMax, isWhole: isWhole)
             if let last = records.firstIndex(where: { !builder.add($0) }) { records.removeSubrange((last + 1)...) }
             bytes = records.reduce(0) { $0 + $1.answerBytes }
             trimBytes = max(trimBytes, 2 * bytes)
@@ -118,10 +121,11 @@ private struct PageBuilder {
     private var bytesLeft: Int
     private(set) var records: [KeyRecord] = []
 
-    init(_ query: RangeQuery, capacity: Int) {
+    init(_ query: RangeQuery, capacity: Int, isWhole: Bool) {
         self.query = query
         let capacity = min(capacity, query.pageBytesMax)
-        bytesLeft = query.content == .keys && query.limit == 0 ? capacity : min(capacity, KeyspaceLimits.pageBytesMax)
+        let mayFillAnswer = isWhole || query.content == .keys && query.limit == 0
+        bytesLeft = mayFillAnswer ? capacity : min(capacity, KeyspaceLimits.pageBytesMax)
     }
 
     /// Returns false if the record belongs to the next page.

@@ -48,10 +48,13 @@ private struct TransactionRun<Keys: KeyspaceReader> {
     private var verdicts: ArraySlice<Bool> = []
     /// The bytes that the results may still take, after the answer's own fields.
     private var answerBytesLeft: Int = KeyspaceLimits.answerBytesMax - 64
+    /// See ``KeyTransaction/isWhole``.
+    private var isWhole: Bool = false
 
     init(_ keys: LiveKeys<Keys>) { self.keys = keys }
 
     mutating func outcome(of transaction: KeyTransaction) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        isWhole = transaction.isWhole
         let (succeeded, results) = try judgeAndRun(transaction)
         return .transaction(succeeded: succeeded, results: results)
     }
@@ -85,15 +88,19 @@ private struct TransactionRun<Keys: KeyspaceReader> {
         results.reserveCapacity(steps.count)
         for step in steps {
             let result = try perform(step)
-            answerBytesLeft -= result.answerBytes
-            guard answerBytesLeft >= 0 else {
-                let limit = KeyspaceLimits.answerBytesMax
-                throw .refused(
-                    .tooLarge("the answer would have more than \(limit) bytes; ask for fewer keys at a time"))
+            if isWhole, case .failed(let failure) = result {
+                throw .refused(.stepFailed(number: results.count + 1, failure))
             }
+            answerBytesLeft -= result.answerBytes
+            guard answerBytesLeft >= 0 else { throw Self.answersTooMuch }
             results.append(result)
         }
         return results
+    }
+
+    private static var answersTooMuch: KeyspaceError {
+        let limit = KeyspaceLimits.answerBytesMax
+        return .refused(.tooLarge("the answer would have more than \(limit) bytes; ask for fewer keys at a time"))
     }
 
     private mutating func perform(
@@ -109,7 +116,8 @@ private struct TransactionRun<Keys: KeyspaceReader> {
     private mutating func perform(_ step: TransactionStep) throws(KeyspaceError) -> StepResult {
         switch step {
         case .range(let query):
-            let page = try keys.page(query, capacity: answerBytesLeft)
+            let page = try keys.page(query, capacity: answerBytesLeft, isWhole: isWhole)
+            if isWhole, query.isCutShort(page) { throw Self.answersTooMuch }
             return query.part?.result(for: page.records.first?.value ?? []) ?? .range(page)
         case .put(let put):
             return try keys.put(put)

@@ -76,8 +76,8 @@ enum EtcdError {
         code: .unavailable, message: "the revision was compacted while the range was read; try again")
     static let rangeTooLarge: RPCError = RPCError(
         code: .resourceExhausted,
-        message: "a range that is in a transaction, or is not sorted by key, can have at most "
-            + "\(KeyspaceLimits.pageBytesMax) bytes; give a smaller limit, or read it by itself, sorted by key")
+        message: "this range can have at most \(KeyspaceLimits.pageBytesMax) bytes; give a smaller limit, or read it "
+            + "by itself, sorted by key")
 
     private static func etcd(_ code: RPCError.Code, _ text: String) -> RPCError {
         RPCError(code: code, message: "etcdserver: " + text)
@@ -88,7 +88,7 @@ enum EtcdError {
         case .compacted: compacted
         case .futureRevision: futureRevision
         case .historyIsOff: historyIsOff
-        case .needsOrder: RPCError(code: .failedPrecondition, message: refusal.description)
+        case .needsOrder, .stepFailed: RPCError(code: .failedPrecondition, message: refusal.description)
         case .leaseNotFound: leaseNotFound
         case .leaseExists: leaseExists
         case .leaseNotPermitted: permissionDenied

@@ -53,7 +53,7 @@ extension EtcdMethod {
         case .deleteRange: request = .only(try TransactionStep(deleting: message))
         case .txn:
             let read = try TxnReader.read(message, settings: settings)
-            (request, isSerializable) = (.transaction(read.transaction), read.isSerializable)
+            (request, isSerializable) = (.transaction(read.transaction.whole), read.isSerializable)
         case .compact:
             let revision = try Self.numbers(in: message).first
             guard revision >= 0 else { throw EtcdError.compacted }

@@ -10,8 +10,8 @@ extension EtcdMethod {
         to request: KeyspaceRequest, _ outcome: KeyspaceAnswer.Outcome, header: EtcdResponseHeader
     ) throws(RPCError) -> [UInt8] {
         if case .transaction(let succeeded, let results) = outcome, case .transaction(let transaction) = request {
-            // A transaction that can write must not fail here, because its client must learn of the write. It gets
-            // `more` instead.
+            // The log cuts ranges short only below `FeatureLevel.wholeTransactions`. A transaction that can write gets
+            // `more` then, because its client must learn of the write.
             if self == .txn, transaction.hasRangeCutShort(succeeded, results), !request.canWrite {
                 throw EtcdError.rangeTooLarge
             }

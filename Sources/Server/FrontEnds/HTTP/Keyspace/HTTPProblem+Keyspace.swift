@@ -23,9 +23,11 @@ extension HTTPProblem {
             case .invalid: (.badRequest, "invalid")
             case .tooLarge: (.contentTooLarge, "tooLarge")
             case .exhausted: (.tooManyRequests, "exhausted")
+            case .stepFailed: (.conflict, "stepFailed")
             }
         self.init(status, code: code, refusal.description)
         if case .compacted(let floor) = refusal { self.floor = floor }
+        if case .stepFailed(_, let failure) = refusal { message += ": " + HTTPProblem(failure).message }
         if case .exhausted = refusal { headers[.retryAfter] = "1" }
     }
 

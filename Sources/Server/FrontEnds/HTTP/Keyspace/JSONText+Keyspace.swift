@@ -45,6 +45,7 @@ extension JSONText {
         case (.put(let isWritten, _), _): write("written", isWritten)
         case (.deleted(let count, _), _): write("deleted", Int64(count))
         case (.number(let sum), _): write("value", sum)
+        // Only below `FeatureLevel.wholeTransactions`.
         case (.failed(let failure), _): write("error", HTTPProblem(failure).message)
         // No step of a JSON transaction gives these.
         case (.range, _), (.bytes, _), (.done, _), (.transaction, _): break

@@ -79,8 +79,9 @@ extension RequestFields {
     }
 
     /// The page of `range` that the fields ask for.
-    func page(of range: KeyRange) throws(HTTPProblem) -> RangeQuery {
-        var query = RangeQuery(range, limit: try integer("limit", from: 1) ?? Self.pageRecords)
+    /// - Parameter isWhole: whether fields without a limit ask for all records.
+    func page(of range: KeyRange, isWhole: Bool = false) throws(HTTPProblem) -> RangeQuery {
+        var query = RangeQuery(range, limit: try integer("limit", from: 1) ?? (isWhole ? 0 : Self.pageRecords))
         query.revision = try integer("revision") ?? 0
         if try flag("keysOnly") { query.content = .keys }
         if try flag("countOnly") { query.content = .count }

@@ -24,10 +24,15 @@ enum TransactionBody {
         "delete": FieldNames.range, "increment": FieldNames.key + ["by"],
     ]
 
+    /// A transaction that can write is whole, because the next page of a range may be gone after it. One that only
+    /// reads gets pages.
     static func transaction(_ body: HTTPBody) throws(HTTPProblem) -> KeyTransaction {
-        try KeyTransaction(
-            if: body.elements("if").map(comparison), then: body.elements("then").map(step),
-            else: body.elements("else").map(step))
+        let comparisons = try body.elements("if").map(comparison)
+        let (success, failure) = (try body.elements("then"), try body.elements("else"))
+        let canWrite = [success, failure].joined().contains { operation(of: $0) != "get" }
+        func read(_ json: JSONValue) throws(HTTPProblem) -> TransactionStep { try step(json, isWhole: canWrite) }
+        let transaction = try KeyTransaction(if: comparisons, then: success.map(read), else: failure.map(read))
+        return canWrite ? transaction.whole : transaction
     }
 
     private static func comparison(_ json: JSONValue) throws(HTTPProblem) -> KeyComparison {
@@ -55,7 +60,7 @@ enum TransactionBody {
         return found[0]
     }
 
-    private static func step(_ json: JSONValue) throws(HTTPProblem) -> TransactionStep {
+    private static func step(_ json: JSONValue, isWhole: Bool) throws(HTTPProblem) -> TransactionStep {
         let operation = operation(of: json)
         guard let names = stepNames[operation] else {
             throw .badRequest("a step is an object whose 'op' is get, put, delete or increment; send \(example)")
@@ -64,7 +69,7 @@ enum TransactionBody {
         if operation == "delete" { return .delete(try fields.rangeToDelete()) }
         if operation == "get" {
             guard let range = try fields.range() else { throw fields.missing("key") }
-            return .range(try fields.page(of: range))
+            return .range(try fields.page(of: range, isWhole: isWhole))
         }
         guard let key = try fields.bytes("key") else { throw fields.missing("key") }
         if operation == "increment" { return .increment(key: key, by: try fields.integer("by", from: Int64.min) ?? 1) }

@@ -195,7 +195,9 @@ package final class KeyDispatcher {
             }
             if reads.store.hasOneDatabase, case .transaction(let transaction) = request {
                 let older: KeyspaceRequest = .transaction(transaction.withOneDatabase)
-                operation = .keyspace(older, session: session, consistency: consistency)
+                operation = .keyspace(older.allowingParts, session: session, consistency: consistency)
+            } else if request.isWhole, reads.store.lacksWholeTransactions {
+                operation = .keyspace(request.allowingParts, session: session, consistency: consistency)
             }
         }
         let order = opened.request.client.writeOrder
