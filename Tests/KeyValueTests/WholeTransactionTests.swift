@@ -73,6 +73,20 @@ extension KeyspaceAnswer.Outcome {
         #expect(pages.map(\.joinedKeys) == ["joby"] && pages.map(\.next) == ["jobz".asKey])
     }
 
+    @Test func rangesBehindWritesCostTheirSumAndNotTheirProduct() throws {
+        var limits = ApplyLimits()
+        limits.request.rowsRead = 8000
+        let replica = try KeyspaceReplica(limits: limits)
+        let keys = (1000..<2000).map { "k\($0)" }
+        let puts: [TransactionStep] = keys.map { .putting($0, "v") }
+        let ranges: [TransactionStep] = keys.map { .range(RangeQuery(.prefix($0.asKey))) }
+        #expect(try replica.run(puts + ranges).isRefusedAsTooLarge, "an old log must apply as it did")
+        #expect(try replica.run(whole: puts + ranges).rangePages.map(\.joinedKeys) == keys)
+        // Each of these ranges has to bring the index up to date.
+        let alternating = zip(puts, ranges).flatMap { [$0, $1] }
+        #expect(try replica.run(whole: alternating).isRefusedAsTooLarge)
+    }
+
     @Test func onlyATransactionThatCouldFallShortNeedsTheLevel() {
         func level(_ step: TransactionStep) -> UInt32 {
             let transaction = KeyTransaction(then: [], else: [.transaction(KeyTransaction(then: [step]))])

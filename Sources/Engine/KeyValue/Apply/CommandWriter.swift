@@ -31,6 +31,8 @@ final class CommandWriter: KeyspaceWriter {
     /// effect.
     private var places: [[UInt8]: Int] = [:]
     private var byKey: WritesByKey = WritesByKey()
+    /// Whether a walk counts all changes only if it passes them. Commands of earlier feature levels always count them.
+    private var countsOnlyPasses: Bool = false
     /// The last record that was read from `base`, which a write often follows.
     private var lastRead: (key: [UInt8], record: KeyRecord?)?
     /// An estimate of the bytes that the changes add to the batch.
@@ -51,8 +53,9 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     /// Starts a command.
-    func begin(at state: KeyspaceState, now: Int64, limits: ApplyLimits) {
+    func begin(at state: KeyspaceState, now: Int64, limits: ApplyLimits, countsOnlyPasses: Bool = false) {
         removeAll()
+        self.countsOnlyPasses = countsOnlyPasses
         base = StoredKeyspace(rows: rows, state: state)
         (self.now, self.limits, start) = (now, limits, rows.work)
     }
@@ -106,9 +109,10 @@ final class CommandWriter: KeyspaceWriter {
             return try base.forEachRecord(from: from, to: to, at: revision, withValues: withValues, body)
         }
         let database = KeyDatabase(ofRow: from)
+        let passed = countsOnlyPasses && byKey.covers(changes.count) ? 0 : changes.count
         let own = byKey.places(from: from, to: to, among: changes.count) { changes[$0].key }
             .compactMap { KeyDatabase(ofRow: changes[$0].key) == database ? changes[$0] : nil }
-        try rows.countWalk(over: changes.count, sorted: own.count)
+        try rows.countWalk(over: passed, sorted: own.count)
         var next = 0
         var continues = true
         /// Visits the next of the command's own changes.

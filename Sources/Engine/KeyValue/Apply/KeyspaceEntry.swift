@@ -121,7 +121,7 @@ struct KeyspaceEntry {
         if isCrowded, work.exceeds(limits.entry + limits.entry), request.readsStore || state.hasHistory { return nil }
         rows.allow(isCrowded ? limits.smallRequest : limits.request)
         defer { rows.allow(nil) }
-        begin()
+        begin(countsOnlyPasses: request.isWhole)
         var outcome: KeyspaceAnswer.Outcome
         do throws(KeyspaceError) {
             if let problem = request.problem { throw .refused(problem) }
@@ -261,7 +261,9 @@ struct KeyspaceEntry {
 
     // MARK: from changes to rows
 
-    private func begin() { writer.begin(at: state, now: time.expiry, limits: limits) }
+    private func begin(countsOnlyPasses: Bool = false) {
+        writer.begin(at: state, now: time.expiry, limits: limits, countsOnlyPasses: countsOnlyPasses)
+    }
 
     /// Gives the writer's changes the next revision. Returns false if there are none.
     @discardableResult

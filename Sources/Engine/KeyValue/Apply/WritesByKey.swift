@@ -13,6 +13,9 @@ struct WritesByKey {
     /// The places of the list's first writes, in the order of their keys.
     private var sorted: [Int] = []
 
+    /// Whether the next walk only searches, without a pass over the list or the index.
+    func covers(_ count: Int) -> Bool { passes == Self.passesMax && sorted.count == count }
+
     /// The places of the writes from `from` to `to` (excluded; nil for no end), in the order of their keys.
     mutating func places(
         from: [UInt8], to: [UInt8]?, among count: Int, key: (Int) -> some Collection<UInt8>
