@@ -27,14 +27,14 @@ import Testing
         let files: PartitionSnapshots
         let machine: PartitionMachine
 
-        init(_ fileSystem: SimulatedFileSystem, isWhole: Bool = true) throws {
+        init(_ fileSystem: SimulatedFileSystem, isWhole: Bool = true, level: UInt32 = FeatureLevel.supported) throws {
             var options = SegmentedLog.Options()
             options.segmentBytes = 16 * 1024
             log = try SegmentedLog.open(directory: folder, fileSystem: fileSystem, options: options)
             partition = Partition(topic: "events", number: 0, group: .firstPartition, log: log)
             files = PartitionSnapshots(
                 partition: partition, membershipFile: MembershipFile(path: "data/members", fileSystem: fileSystem),
-                fileSystem: fileSystem, blocking: DirectExecutor()
+                fileSystem: fileSystem, allows: { $0 <= level }, blocking: DirectExecutor()
             ) { #expect(!isWhole, "the log is whole: \($0)") }
             machine = PartitionMachine(partition: partition, files: files)
             // Like a host after a start, pass only the last entry to the machine.
@@ -54,7 +54,29 @@ import Testing
             #expect(try machine.apply(entry) == .success(frames.headers[0].baseOffset))
         }
 
-        /// Returns the leader's decision on a batch. Asks again if the producer table had to be loaded first.
+        /// Fills the table with new producers, and so evicts all others.
+        func crowd() throws {
+            var frames = FrameBatch()
+            for number in 0..<UInt64(ProducerTable.producersMax) {
+                var batch = RecordBatch(
+                    producer: RecordBatch.Producer(id: 100 + Int64(number), epoch: 0, baseSequence: 0))
+                batch.append(key: nil, value: [7], timestamp: 1)
+                frames.append(
+                    kind: .records, index: log.lastIndex + 1 + number, term: 1, baseOffset: log.nextOffset + number,
+                    recordCount: 1, payload: batch.encoded())
+            }
+            try log.append(frames, durability: .power)
+            for (place, header) in frames.headers.enumerated() {
+                _ = try machine.apply(CommittedEntry(header: header, payload: frames.payload(place)))
+            }
+        }
+
+        /// The offset with which a batch is answered as a duplicate; nil for any other decision.
+        func offset(of producer: RecordBatch.Producer) -> UInt64? {
+            if case .answer(.success(let offset)) = admit(producer) { offset } else { nil }
+        }
+
+        /// Returns the leader's decision on a batch. Asks again if the producer table or the log had to be read first.
         func admit(_ producer: RecordBatch.Producer) -> Admission {
             var batch = RecordBatch(producer: producer)
             batch.append(key: nil, value: [1], timestamp: 1)
@@ -145,6 +167,66 @@ import Testing
         } else {
             Issue.record("its first copy is committed")
         }
+    }
+
+    /// Producer 1 writes its sequences 0 to 5 at the even offsets up to 10, and is evicted.
+    private static func evict(in node: Node) throws {
+        for sequence in 0..<6 {
+            try node.write(batch(1, sequence))
+            try node.write(batch(3, sequence))
+        }
+        try node.crowd()
+        try #require(node.partition.producers?.table.history(of: 1) == nil)
+    }
+
+    @Test func anEvictedProducerIsJudgedByTheLog() throws {
+        let fileSystem = SimulatedFileSystem(seed: 4)
+        let before = try Node(fileSystem)
+        try Self.evict(in: before)
+        try before.files.flush()
+        let after = try Node(fileSystem)
+        after.files.readInBackground()
+        for node in [before, after] {
+            #expect((1...5).map { node.offset(of: Self.batch(1, $0)) } == [2, 4, 6, 8, 10])
+            if case .refuse(.invalid(.outOfOrderSequence, _)) = node.admit(Self.batch(1, 7)) {
+            } else {
+                Issue.record("a gap is refused")
+            }
+            for next in [Self.batch(1, 6), Self.batch(2, 40)] {
+                if case .propose = node.admit(next) {} else { Issue.record("a new batch is welcome") }
+            }
+        }
+    }
+
+    @Test func aProducerThatIsBackMayRepeatABatchFromBeforeItsEviction() throws {
+        let node = try Node(SimulatedFileSystem(seed: 5))
+        try Self.evict(in: node)
+        try node.write(Self.batch(1, 6))
+        #expect(node.offset(of: Self.batch(1, 4)) == 8)
+        #expect(node.offset(of: Self.batch(1, 6)) == node.log.nextOffset - 1)
+    }
+
+    @Test func belowItsFeatureLevelTheFileHasNoEvictedProducers() throws {
+        let fileSystem = SimulatedFileSystem(seed: 6)
+        let node = try Node(fileSystem, level: FeatureLevel.evictedProducers - 1)
+        try Self.evict(in: node)
+        try node.files.flush()
+        #expect(try fileSystem.readFile(Self.folder + "/producers", bytesMax: 1 << 20)?[8] == 1, "the version")
+        #expect(node.offset(of: Self.batch(1, 5)) == 10)
+    }
+
+    @Test func aSlowSearchStopsHoldingUpOtherBatches() throws {
+        final class StuckExecutor: BlockingExecutor {
+            func run(_ work: @escaping @Sendable () -> Void) {}
+        }
+        let searches = ProducerSearches(log: try Node(SimulatedFileSystem(seed: 7)).log, blocking: StuckExecutor()) {
+            Issue.record($0)
+        }
+        let question = ProducerSearches.Question(producer: Self.batch(1, 0), count: 1, offsets: 0..<1)
+        for _ in 0..<ProducerSearches.waitsMax {
+            if case .wait = searches.answer(question) {} else { Issue.record("the batch waits at first") }
+        }
+        if case .failure(.unavailable) = searches.answer(question) {} else { Issue.record("its producer retries") }
     }
 
     @Test func aFileFromBeforeTheLogMakesNoGaps() throws {

@@ -95,6 +95,22 @@ import Testing
         #expect(table.count == ProducerTable.producersMax && table.endOffset == 20_000)
     }
 
+    @Test func theIndexMissesNoEvictedProducer() throws {
+        var random = SeededRandom(seed: 1)
+        var table = ProducerTable()
+        var last: [Int64: UInt64] = [:]
+        for offset in 0..<UInt64(30_000) {
+            let id = Int64(offset / 2) + Int64(random.below(20_000))
+            table.note(Self.batch(id, 0), count: 1, at: offset)
+            last[id] = offset
+        }
+        let evicted = last.filter { table.history(of: $0.key) == nil }
+        try #require(evicted.count > EvictedProducers.runsMax, "runs were joined")
+        #expect(evicted.allSatisfy { table.evicted.offsets(of: $0.key)?.contains($0.value) == true })
+        #expect(table.evicted.offsets(of: 40_000) == nil)
+        #expect(ProducerTable(encoded: table.encoded(for: Self.group), for: Self.group) == table)
+    }
+
     /// Keeps every written batch and searches all of them for each verdict.
     private struct Model {
         var written: [(id: Int64, epoch: Int16, first: Int64, count: Int64, offset: UInt64)] = []
@@ -169,6 +185,16 @@ import Testing
         table.note(RecordBatch.Producer(), count: 1, at: 8)
         #expect(table.encoded(for: Self.group) == Self.golden)
         #expect(ProducerTable(encoded: Self.golden, for: Self.group) == table)
+    }
+
+    @Test func evictedProducersHaveTheBytesOfTheDocument() {
+        var evicted = EvictedProducers()
+        evicted.insert(7, lastBatch: 4..<6)
+        let table = ProducerTable(endOffset: 9, transactions: TransactionTable(), evicted: evicted)
+        let bytes = table.encoded(for: Self.group)
+        let run: [UInt8] = [7, 7, 4, 6].flatMap { (first: UInt8) -> [UInt8] in [first, 0, 0, 0, 0, 0, 0, 0] }
+        #expect(bytes[8] == 3 && Array(bytes[28..<32]) == [1, 0, 0, 0] && Array(bytes[32..<64]) == run)
+        #expect(ProducerTable(encoded: bytes, for: Self.group) == table)
     }
 
     @Test func damagedBytesAreNoTable() {

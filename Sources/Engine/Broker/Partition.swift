@@ -308,6 +308,11 @@ extension Partition {
         }
     }
 
+    /// See ``EvictedProducers/offsets(of:)``.
+    func offsets(ofEvicted producer: Int64) -> Range<UInt64>? {
+        state.withLock { $0.producers.evicted.offsets(of: producer) }
+    }
+
     /// Producers that are remembered; 0 until the table was read.
     var producerCount: Int { state.withLock { $0.producers.table?.count ?? 0 } }
 

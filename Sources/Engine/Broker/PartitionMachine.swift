@@ -101,7 +101,19 @@ public final class PartitionMachine: StateMachine, FrameStamper {
         }
         if case .marker(let marker) = role { return admit(marker, at: place) }
         let count = recordCount(of: payload)
-        switch known?.verdict(for: producer, count: count) ?? .write {
+        var verdict = known?.verdict(for: producer, count: count) ?? .write
+        if known?.mayLack(producer) ?? true, let offsets = partition.offsets(ofEvicted: producer.id) {
+            switch files.searches.answer(ProducerSearches.Question(producer: producer, count: count, offsets: offsets))
+            {
+            case .wait: return .wait
+            case .failure(let error): return .answer(.failure(error))
+            case .verdict(.refuse(let error)) where known == nil: return .refuse(error)
+            case .verdict(.duplicate(let baseOffset)): verdict = .duplicate(baseOffset: baseOffset)
+            // What the producer has written since its eviction decides.
+            case .verdict: break
+            }
+        }
+        switch verdict {
         case .write:
             if let other = check(producer, isTransactional: role == .transactional, term: place.term) { return other }
             proposed.append(producer, count: count, at: place, after: known)

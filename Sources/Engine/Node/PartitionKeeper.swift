@@ -290,7 +290,7 @@ final class PartitionKeeper: Sendable {
                 counters: topics.counters(of: held.topic))
             let files = PartitionSnapshots(
                 partition: partition, membershipFile: opener.membershipFile(of: held.stem),
-                fileSystem: opener.fileSystem, blocking: reading
+                fileSystem: opener.fileSystem, allows: { [inbox] in inbox.allows($0) }, blocking: reading
             ) { [inbox] damage in
                 inbox.post(.run { $0.noteDamage(of: held.group, "\(damage)") }, lane: .control)
             }

@@ -19,6 +19,8 @@ public final class PartitionSnapshots: SnapshotStore {
     private let partition: Partition
     private let blocking: any BlockingExecutor
     private let damaged: @Sendable (SegmentedLogError) -> Void
+    private let allows: @Sendable (_ featureLevel: UInt32) -> Bool
+    let searches: ProducerSearches
     private let saved = Mutex(SnapshotPoint(index: 0, term: 0))
     /// Held while files are read or written.
     private let files = Mutex(())
@@ -33,10 +35,23 @@ public final class PartitionSnapshots: SnapshotStore {
     /// Creates the snapshot store of a partition.
     ///
     /// Background loads and saves run on `blocking`. `damaged` is called when a load finds log damage.
-    public init(
+    public convenience init(
         partition: Partition, membershipFile: MembershipFile, fileSystem: any FileSystem,
         blocking: any BlockingExecutor, damaged: @escaping @Sendable (SegmentedLogError) -> Void
     ) {
+        self.init(
+            partition: partition, membershipFile: membershipFile, fileSystem: fileSystem, allows: { _ in true },
+            blocking: blocking, damaged: damaged)
+    }
+
+    /// - Parameter allows: whether the cluster has reached a feature level.
+    package init(
+        partition: Partition, membershipFile: MembershipFile, fileSystem: any FileSystem,
+        allows: @escaping @Sendable (UInt32) -> Bool, blocking: any BlockingExecutor,
+        damaged: @escaping @Sendable (SegmentedLogError) -> Void
+    ) {
+        self.allows = allows
+        searches = ProducerSearches(log: partition.log, blocking: blocking, damaged: damaged)
         self.partition = partition
         self.membershipFile = membershipFile
         self.fileSystem = fileSystem
@@ -80,6 +95,11 @@ public final class PartitionSnapshots: SnapshotStore {
     }
 
     // MARK: the table
+
+    private func encoded(_ table: ProducerTable) -> [UInt8] {
+        // A node that has just started may not know the level yet.
+        table.encoded(for: group, withEvicted: table.hasStoredEvictions || allows(FeatureLevel.evictedProducers))
+    }
 
     /// Starts loading the producer table. Returns at once; safe on the host's thread.
     func readInBackground() {
@@ -246,7 +266,7 @@ public final class PartitionSnapshots: SnapshotStore {
             do {
                 // The file must never cover entries that a power cut could remove from the log.
                 if partition.log.durableIndex < point.index { try partition.log.sync() }
-                try fileSystem.replaceFile(folder.file, with: table.encoded(for: group))
+                try fileSystem.replaceFile(folder.file, with: encoded(table))
                 // The log may now lose the entries that say where the partition starts, and which round is due.
                 if let base = partition.base, base.exists { try base.commit { partition.logStartOffset } }
             } catch {
@@ -270,7 +290,7 @@ public final class PartitionSnapshots: SnapshotStore {
                     "the log of \(partition.title) begins with its first entry, so no snapshot is needed")
             }
             return try folder.checkpoint(
-                number, try known().table.encoded(for: group), at: SnapshotPoint(index: head.index, term: head.term),
+                number, encoded(try known().table), at: SnapshotPoint(index: head.index, term: head.term),
                 nextOffset: head.offset)
         }
     }
@@ -306,7 +326,7 @@ public final class PartitionSnapshots: SnapshotStore {
         }
         let point = SnapshotPoint(index: head.index, term: head.term)
         return (
-            table.encoded(for: group),
+            encoded(table),
             SnapshotCheckpoint(folder: target, point: point, nextOffset: head.offset, files: files)
         )
     }

@@ -105,6 +105,13 @@ struct ProducerHistory: Equatable, Sendable {
         return producer.epoch == epoch && count <= behind && behind <= writtenCount
     }
 
+    /// Whether a batch comes before those that are known, while the history has capacity for more. It may then be one
+    /// of the producer's last five, which was written before an eviction.
+    func mayLack(_ producer: RecordBatch.Producer) -> Bool {
+        let behind = (slots[0].firstSequence &- UInt32(bitPattern: producer.baseSequence)) & Self.sequenceMask
+        return producer.epoch == epoch && batchCount < Self.batchesMax && behind > 0 && behind <= Self.sequenceMask / 2
+    }
+
     /// Judges the producer's next batch, of `count` records.
     func verdict(for producer: RecordBatch.Producer, count: UInt32) -> ProducerVerdict {
         let first = UInt32(bitPattern: producer.baseSequence)

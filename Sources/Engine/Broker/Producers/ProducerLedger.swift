@@ -38,6 +38,9 @@ struct ProducerLedger {
     /// A producer's history; nil if the producer is unknown, or the table is not loaded.
     func history(of producer: Int64) -> ProducerHistory? { storage.history(of: producer) }
 
+    /// Empty unless the table is loaded.
+    var evicted: EvictedProducers { storage.evicted }
+
     /// Whether ``transactions`` is complete. For a log without transactions, the table need not be read.
     var knowsTransactions: Bool { phase == .known || plainAt == doubts }
     /// The partition's transactions; empty unless ``knowsTransactions``.

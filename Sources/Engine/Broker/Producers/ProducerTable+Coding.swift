@@ -6,23 +6,30 @@ public import Cluster
 extension ProducerTable {
     /// "STRATAPR" read as little endian.
     private static let magic: UInt64 = 0x5250_4154_4152_5453
-    /// Version 2 adds transactions, and is written only for a partition that has had some.
-    private static let versions: ClosedRange<UInt32> = 1...2
+    /// Version 2 adds transactions, and is written only for a partition that has had some. Versions 3 and 4 add
+    /// the evicted producers to 1 and 2.
+    private static let versions: ClosedRange<UInt32> = 1...4
     /// The encoded size of an empty table.
     private static let emptyBytes = 36
     /// No real log reaches a higher offset.
     private static let offsetMax: UInt64 = 1 << 62
 
     /// Encodes the table with its partition's group id and a checksum. Equal tables have equal bytes.
-    /// - Complexity: O(producers), at most 750 KB, and 1.7 MB more with transactions.
-    public func encoded(for group: GroupID) -> [UInt8] {
+    /// - Complexity: O(producers), at most 1 MB, and 1.7 MB more with transactions.
+    public func encoded(for group: GroupID) -> [UInt8] { encoded(for: group, withEvicted: true) }
+
+    /// - Parameter withEvicted: false while some member could not read the evicted producers.
+    func encoded(for group: GroupID, withEvicted: Bool) -> [UInt8] {
+        let hasEvicted = withEvicted && !evicted.isEmpty
+        let version: UInt32 = (transactions.isUsed ? 2 : 1) + (hasEvicted ? 2 : 0)
         var writer = ByteWriter()
         writer.bytes.reserveCapacity(Self.emptyBytes + count * 91)
         writer.write(Self.magic)
-        writer.write(transactions.isUsed ? Self.versions.upperBound : Self.versions.lowerBound)
+        writer.write(version)
         writer.write(group.rawValue)
         writer.write(endOffset)
         if transactions.isUsed { transactions.write(to: &writer) }
+        if hasEvicted { evicted.write(to: &writer) }
         writer.write(UInt32(count))
         for (id, history) in histories {
             writer.write(id)
@@ -51,10 +58,11 @@ extension ProducerTable {
             reader.read(UInt64.self) == group.rawValue,
             let endOffset = reader.read(UInt64.self),
             endOffset <= Self.offsetMax,
-            let transactions = version == 1 ? TransactionTable() : TransactionTable(&reader, below: endOffset),
+            let transactions = version % 2 == 1 ? TransactionTable() : TransactionTable(&reader, below: endOffset),
+            let evicted = version < 3 ? EvictedProducers() : EvictedProducers(&reader, below: endOffset),
             let count = reader.read(UInt32.self), count <= Self.producersMax
         else { return nil }
-        self.init(endOffset: endOffset, transactions: transactions)
+        self.init(endOffset: endOffset, transactions: transactions, evicted: evicted)
         var last: UInt64?
         for _ in 0..<count {
             guard let id = reader.read(Int64.self), id >= 0, self.history(of: id) == nil,

@@ -4,7 +4,7 @@ import Base
 public import Records
 
 /// The recent batches of a partition's producers. A full table evicts the producer that wrote least recently,
-/// of those without an open transaction.
+/// of those without an open transaction, and notes where the log has its last batch.
 public struct ProducerTable: Sendable {
     /// The maximum number of producers in the table.
     public static let producersMax = 8192
@@ -24,12 +24,16 @@ public struct ProducerTable: Sendable {
     /// The table covers all records before this offset.
     public private(set) var endOffset: UInt64
     private(set) var transactions: TransactionTable = TransactionTable()
+    private(set) var evicted: EvictedProducers = EvictedProducers()
+    /// Whether the table was decoded with evicted producers, which proves that all members can read those.
+    private(set) var hasStoredEvictions: Bool = false
 
     /// Creates an empty table for a log that starts at `endOffset`.
     public init(endOffset: UInt64 = 0) { self.endOffset = endOffset }
 
-    init(endOffset: UInt64, transactions: TransactionTable) {
-        (self.endOffset, self.transactions) = (endOffset, transactions)
+    init(endOffset: UInt64, transactions: TransactionTable, evicted: EvictedProducers) {
+        (self.endOffset, self.transactions, self.evicted) = (endOffset, transactions, evicted)
+        hasStoredEvictions = !evicted.isEmpty
     }
 
     /// The number of producers in the table.
@@ -38,12 +42,13 @@ public struct ProducerTable: Sendable {
     /// About the memory that the table takes.
     var memoryBytes: Int {
         slots.capacity * MemoryLayout<Slot>.stride + slotByID.capacity * 24 + transactions.memoryBytes
+            + evicted.memoryBytes
     }
 
     // MARK: judging
 
     /// Decides whether a batch of `count` records is new, a duplicate or out of order. An unknown producer may start at
-    /// any sequence number.
+    /// any sequence number. Only the log can tell about an evicted one.
     public func verdict(for producer: RecordBatch.Producer, count: UInt32) -> ProducerVerdict {
         history(of: producer.id)?.verdict(for: producer, count: count) ?? .write
     }
@@ -106,6 +111,8 @@ public struct ProducerTable: Sendable {
         } else {
             place = evictable
             Eviction.producer.count()
+            let last = slots[place].history.newest
+            evicted.insert(slots[place].id, lastBatch: last.baseOffset..<last.baseOffset + UInt64(last.count))
             unlink(place)
             slotByID[slots[place].id] = nil
             slots[place].id = id
@@ -140,9 +147,9 @@ public struct ProducerTable: Sendable {
 }
 
 extension ProducerTable: Equatable {
-    /// Compares the end offsets, the histories, the eviction order and the transactions.
+    /// Compares the end offsets, the histories, the eviction order, the evicted producers and the transactions.
     public static func == (left: ProducerTable, right: ProducerTable) -> Bool {
         left.endOffset == right.endOffset && left.histories.elementsEqual(right.histories, by: ==)
-            && left.transactions == right.transactions
+            && left.transactions == right.transactions && left.evicted == right.evicted
     }
 }

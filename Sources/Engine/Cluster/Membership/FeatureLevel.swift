@@ -61,6 +61,9 @@ public enum FeatureLevel {
     /// Evicted transactional ids that stay in their coordinator's store (tag 14 of the coordinators' commands).
     package static let archivedIDs: UInt32 = 9
 
+    /// The index of evicted producers in a partition's file and snapshot (versions 3 and 4).
+    package static let evictedProducers: UInt32 = 10
+
     /// Members of Kafka's consumer protocol (tag 13 of the coordinators' commands, and version 2 of a group's record).
     package static let kafkaMembers: UInt32 = 9
 
