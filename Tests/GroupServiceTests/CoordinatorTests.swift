@@ -27,12 +27,16 @@ private final class Bench {
     private(set) var index: UInt64 = 0
     let clock = TestClock()
 
-    init(kind: StorageEngineKind = .lsm) throws {
+    init(kind: StorageEngineKind = .lsm, groupsMax: Int = GroupLimits().groupsMax) throws {
         var options = StoreOptions()
         options.lsm.memtableBytes = 64 << 10
         store = try openStore(kind: kind, directory: "groups", fileSystem: disk, options: options)
         let clock = clock
-        coordinator = try Coordinator(number: 3, group: GroupID(rawValue: 20), store: store) { clock.nanoseconds }
+        var limits = GroupLimits()
+        limits.groupsMax = groupsMax
+        coordinator = try Coordinator(number: 3, group: GroupID(rawValue: 20), store: store, limits: limits) {
+            clock.nanoseconds
+        }
         machine = GroupsMachine(coordinator: coordinator)
     }
 
@@ -153,6 +157,94 @@ extension Bench {
         #expect(try bench.coordinator.reconcile(ends: { _ in nil }, epoch: 1000, at: position))
         let loaded = try Coordinator(number: 3, group: GroupID(rawValue: 20), store: bench.store) { 0 }
         #expect(try loaded.transactionalID(producer.id) == nil)
+    }
+}
+
+@Suite(.shared) struct ArchivedGroupTests {
+    private static func encoded(_ command: GroupCommand, retentionMs: UInt64 = 1000) -> [UInt8] {
+        var settings = CoordinatorSettings()
+        (settings.archivesGroups, settings.retentionMs) = (true, retentionMs)
+        return settings.encoded(before: command.encoded)
+    }
+
+    private static func commit(_ group: String, _ offset: UInt64, partition: UInt32 = 0, time: UInt64) -> [UInt8] {
+        let place = TopicPartition(topic: 7, partition: partition)
+        let offsets = [OffsetToCommit(partition: place, topicName: "events", offset: offset)]
+        return encoded(.commitOffsets(OffsetCommit(group: group, offsets: offsets, time: time)))
+    }
+
+    private static func offsets(of group: String, _ bench: Bench) throws -> [UInt64] {
+        try bench.coordinator.read(about: group) { $0.committedOffsets(of: group).map(\.value.offset) }
+    }
+
+    private static func names(_ bench: Bench) throws -> [String] {
+        try bench.coordinator.describeAll().map(\.name).sorted()
+    }
+
+    /// The groups "a" to "d" have committed the offset 40 at the times 1 to 4. Only "c" and "d" are in memory.
+    private static func crowded() throws -> Bench {
+        let bench = try Bench(groupsMax: 2)
+        for (place, name) in ["a", "b", "c", "d"].enumerated() {
+            try bench.apply(commit(name, 40, time: UInt64(place + 1)))
+        }
+        bench.coordinator.outdate()
+        let inMemory = try bench.coordinator.read { $0.groupNames }
+        try #require(inMemory == ["c", "d"])
+        return bench
+    }
+
+    @Test func anEvictedGroupKeepsItsOffsets() throws {
+        let bench = try Self.crowded()
+        #expect(try Self.offsets(of: "a", bench) == [40])
+        try bench.apply(Self.commit("a", 7, partition: 1, time: 5))
+        bench.coordinator.outdate()
+        #expect(try Self.offsets(of: "a", bench) == [40, 7])
+        #expect(try Self.offsets(of: "c", bench) == [40])
+        #expect(try Self.names(bench) == ["a", "b", "c", "d"])
+    }
+
+    @Test func theEntryThatEvictsAGroupCanAskForIt() throws {
+        let bench = try Self.crowded()
+        try bench.apply(
+            JoinedCommands.join([Self.commit("e", 1, time: 5), Self.commit("c", 7, partition: 1, time: 6)]))
+        #expect(try Self.offsets(of: "c", bench) == [40, 7])
+        #expect(try Self.names(bench) == ["a", "b", "c", "d", "e"])
+    }
+
+    @Test func anArchivedGroupCanBeDeleted() throws {
+        let bench = try Self.crowded()
+        #expect(try bench.apply(Self.encoded(.deleteGroup("a"))) == .success(5))
+        #expect(try Self.offsets(of: "a", bench).isEmpty)
+        #expect(try Self.names(bench) == ["b", "c", "d"])
+    }
+
+    @Test func archivedGroupsExpireByThePresentRetention() throws {
+        let bench = try Self.crowded()
+        #expect(try bench.coordinator.read { $0.nextDeadline } == 1001)
+        try bench.apply(Self.encoded(.tick(GroupTick(time: 1001))))
+        #expect(try Self.names(bench) == ["b", "c", "d"])
+        try bench.apply(Self.encoded(.tick(GroupTick(time: 1500)), retentionMs: 2000))
+        #expect(try Self.offsets(of: "b", bench) == [40])
+        try bench.apply(Self.encoded(.tick(GroupTick(time: 2004)), retentionMs: 2000))
+        #expect(try bench.store.scan(from: [], to: nil, limit: 10).map(\.key) == [[UInt8(ascii: "t")]])
+    }
+
+    @Test func aRestoreLowersArchivedOffsets() throws {
+        let bench = try Self.crowded()
+        #expect(try bench.coordinator.reconcile(ends: { _ in 30 }, epoch: 0, at: LogPosition(index: 5, term: 1)))
+        #expect(try Self.offsets(of: "a", bench) == [30])
+    }
+
+    @Test func aGroupStaysArchivedWhileAllInMemoryHaveMembers() throws {
+        let bench = try Self.crowded()
+        for group in ["c", "d"] {
+            let heartbeat = GroupHeartbeat(
+                group: group, memberID: "m", memberEpoch: 0, time: 5, subscribedTopics: ["events"])
+            try bench.apply(Self.encoded(.heartbeat(heartbeat)))
+        }
+        let refusal = RequestError(GroupError.limitExceeded("consumer groups", max: 2))
+        #expect(try bench.apply(Self.commit("a", 41, time: 6)) == .failure(refusal))
+        #expect(try Self.offsets(of: "a", bench) == [40])
     }
 }
 

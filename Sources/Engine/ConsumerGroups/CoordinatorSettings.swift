@@ -7,6 +7,7 @@ import Base
 package struct CoordinatorSettings: Hashable, Sendable {
     private static let tag: UInt8 = 12
     private static let archivingTag: UInt8 = 14
+    private static let groupArchivingTag: UInt8 = 15
 
     package var sessionTimeoutMsMax: UInt32 = 1_800_000
     package var transactionTimeoutMsMax: Int32 = TransactionLimits.timeoutMsMax
@@ -14,24 +15,27 @@ package struct CoordinatorSettings: Hashable, Sendable {
     package var retentionMs: UInt64 = GroupLimits().retentionMs
     /// Whether evicted transactional ids go to the ``IDArchive``. It needs feature level 9.
     package var archivesIDs: Bool = false
+    /// Whether evicted groups go to the ``GroupArchive``. It needs feature level 10, and implies ``archivesIDs``.
+    package var archivesGroups: Bool = false
 
     package init() {}
 
     /// The bytes of a command that is to be judged by these settings.
     package func encoded(before command: [UInt8]) -> [UInt8] {
         var writer = ByteWriter()
-        writer.put(
-            archivesIDs ? Self.archivingTag : Self.tag, sessionTimeoutMsMax, transactionTimeoutMsMax, retentionMs)
+        let tag = archivesGroups ? Self.groupArchivingTag : archivesIDs ? Self.archivingTag : Self.tag
+        writer.put(tag, sessionTimeoutMsMax, transactionTimeoutMsMax, retentionMs)
         return writer.bytes + command
     }
 
     /// Parses and removes the settings at the front of a command's bytes; nil if there are none.
     package init?(removingFrom bytes: inout ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
-        guard let tag = reader.read(UInt8.self), tag == Self.tag || tag == Self.archivingTag,
+        guard let tag = reader.read(UInt8.self),
+            tag == Self.tag || tag == Self.archivingTag || tag == Self.groupArchivingTag,
             let fields = reader.take(UInt32.self, Int32.self, UInt64.self)
         else { return nil }
-        archivesIDs = tag == Self.archivingTag
+        (archivesIDs, archivesGroups) = (tag != Self.tag, tag == Self.groupArchivingTag)
         (sessionTimeoutMsMax, transactionTimeoutMsMax, retentionMs) = fields
         bytes = reader.rest
     }

@@ -1,5 +1,6 @@
 // The keys of a coordinator's store. A group's key is `g | name`. An offset's key is `o | name length | name | topic |
-// partition`, so a group's offsets are adjacent. Transactions have the keys that begin with `x`, `c` and `p`.
+// partition`, so a group's offsets are adjacent. Transactions have the keys that begin with `x`, `c` and `p`, and
+// archived groups those with `a` and `b`.
 import Base
 
 /// One change of the stored state.

@@ -180,9 +180,10 @@ extension GroupCoordinator {
     /// - Complexity: linear in groups and members; ask about once in 100 ms.
     public var nextDeadline: UInt64? {
         // A group does not expire while a transaction holds offsets of it.
-        groups.values.compactMap {
+        let inMemory = groups.values.compactMap {
             $0.memberCount == 0 && held.holds(group: $0.name) ? nil : $0.deadline(limits: limits)
         }.min()
+        return [inMemory, archive.earliestDeadline].compactMap(\.self).min()
     }
 
     /// Names of all topics that groups with server-side assignment subscribe to, sorted.

@@ -22,6 +22,7 @@ public struct GroupCoordinator: Sendable {
     private var settings: CoordinatorSettings?
     private(set) var groups: [String: ConsumerGroup] = [:]
     private(set) var held: HeldOffsets = HeldOffsets()
+    package private(set) var archive: GroupArchive = GroupArchive()
     private var changes: [GroupChange] = []
 
     /// A coordinator without groups.
@@ -340,22 +341,32 @@ public struct GroupCoordinator: Sendable {
     }
 
     private func checkCapacityForGroup() throws(GroupError) {
-        guard groups.count < limits.groupsMax || settings != nil && groups.values.contains(where: isIdle) else {
+        guard groups.count < limits.groupsMax || settings != nil && groups.values.contains(where: isEvictable) else {
             throw .limitExceeded("consumer groups", max: limits.groupsMax)
         }
     }
 
     private func isIdle(_ group: ConsumerGroup) -> Bool { group.memberCount == 0 && !held.holds(group: group.name) }
 
-    /// Removes the idle groups that would expire first: those without offsets, if there are any. It takes a hundredth
-    /// of the limit, so that few new groups pay for the search.
+    private func isEvictable(_ group: ConsumerGroup) -> Bool {
+        isIdle(group) && (settings?.archivesGroups != true || ArchivedGroup.fits(group))
+    }
+
+    /// Evicts the idle groups that would expire first. It takes a hundredth of the limit, so that few new groups pay
+    /// for the search. Below feature level 10 they are deleted, so those without offsets go first.
     private mutating func evictIdleGroups() {
+        let archives = settings?.archivesGroups == true
         let idle = groups.values.filter(isIdle)
-        let bare = idle.filter(\.offsets.entries.isEmpty)
-        let oldest = (bare.isEmpty ? idle : bare).map { ($0.deadline(limits: limits) ?? 0, $0.name) }.sorted(by: <)
-            .prefix(max(limits.groupsMax / 100, 1))
-        for (_, name) in oldest { removeGroup(name) }
-        Eviction.consumerGroup.count(oldest.count)
+        let bare = archives ? [] : idle.filter(\.offsets.entries.isEmpty)
+        let order = (bare.isEmpty ? idle : bare).map { ($0.deadline(limits: limits) ?? 0, $0.name) }.sorted(by: <)
+        var count = 0
+        for (_, name) in order where count < max(limits.groupsMax / 100, 1) {
+            guard let group = groups[name], isEvictable(group) else { continue }
+            removeGroup(name)
+            if archives { changes += archive.add(ArchivedGroup(group, limits: limits)) }
+            count += 1
+        }
+        Eviction.consumerGroup.count(count)
     }
 
     /// Changes a copy of the group and keeps it when nothing was refused. Without a time the group must exist.
@@ -385,5 +396,58 @@ public struct GroupCoordinator: Sendable {
         removeOffsets(group.offsets.entries.keys.sorted(), of: group.name)
         groups[name] = nil
         changes.append(GroupChange(key: GroupKey.group(group.name).bytes, value: nil))
+    }
+}
+
+// MARK: - The archive
+
+extension GroupCoordinator {
+    /// A coordinator that has only this group, for queries.
+    package init(limits: GroupLimits, showing archived: ArchivedGroup) {
+        self.init(limits: limits)
+        groups[archived.group.name] = archived.group
+    }
+
+    package mutating func load(_ stored: GroupArchive) { archive = stored }
+
+    /// The newest change of a key that the store does not have yet.
+    package func unwrittenChange(of key: [UInt8]) -> GroupChange? { changes.last { $0.key == key } }
+
+    /// Takes a group out of the archive, before a command about it.
+    /// - Returns: the refusal of that command, if no other group can be evicted for this one.
+    package mutating func recall(_ archived: ArchivedGroup) -> GroupError? {
+        assert(groups[archived.group.name] == nil, "a group is in memory or in the archive")
+        do throws(GroupError) { try checkCapacityForGroup() } catch { return error }
+        changes += archive.remove(archived)
+        store(archived.group)
+        guard let place = groups.index(forKey: archived.group.name) else { return nil }
+        for offset in archived.group.offsets.sorted { store(offset, at: place) }
+        return nil
+    }
+
+    /// Deletes archived groups whose deadline has come. One that a longer retention now keeps gets a later deadline.
+    /// - Parameters:
+    ///   - due: the first keys in the order of deadlines. A salvaged store may lack their groups.
+    ///   - nextDeadline: that of the first key after them.
+    package mutating func sweepArchive(
+        _ due: [(deadlineKey: [UInt8], group: ArchivedGroup?)], nextDeadline: UInt64, at time: UInt64
+    ) {
+        archive = GroupArchive(earliestDeadline: nextDeadline)
+        for (deadlineKey, archived) in due {
+            changes.append(GroupChange(key: deadlineKey, value: nil))
+            guard let archived, archived.deadlineKey == deadlineKey else { continue }
+            let isExpired = archived.group.isExpired(at: time, limits: limits)
+            changes += isExpired ? archive.remove(archived) : archive.add(ArchivedGroup(archived.group, limits: limits))
+        }
+    }
+
+    /// Does to an archived group what ``lowerOffsets(to:)`` and ``raiseEpochs(to:)`` do to those in memory.
+    package mutating func reconcile(_ archived: ArchivedGroup, ends end: (TopicPartition) -> UInt64?, epoch: Int32) {
+        var alone = GroupCoordinator(limits: limits, showing: archived)
+        alone.lowerOffsets(to: end)
+        alone.raiseEpochs(to: epoch)
+        guard let group = alone.groups[archived.group.name], group != archived.group else { return }
+        changes += archive.remove(archived)
+        changes += archive.add(ArchivedGroup(group, limits: limits))
     }
 }

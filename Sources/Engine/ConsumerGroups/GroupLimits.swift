@@ -3,8 +3,8 @@
 
 /// The limits that a ``GroupCoordinator`` enforces.
 public struct GroupLimits: Hashable, Sendable {
-    /// The most groups of one coordinator. A further group evicts up to a hundredth of them: the oldest without
-    /// members, and only those without offsets if there are any. If none can be evicted, the new group is refused.
+    /// The most groups that one coordinator has in memory. A further group moves up to a hundredth of them to disk: the
+    /// oldest without members. If none can be moved, the new group is refused.
     public var groupsMax = 10_000
     /// Members of one group.
     public var membersPerGroupMax = 1_000

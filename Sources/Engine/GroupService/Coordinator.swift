@@ -60,6 +60,27 @@ public final class Coordinator: Sendable {
         try locked { body($0.groups) }
     }
 
+    /// Like ``read(_:)``, for a `body` that asks only about one group. That group may be archived.
+    func read<Value: Sendable>(about name: String, _ body: (GroupCoordinator) -> Value) throws(StorageError) -> Value {
+        try locked { (state) throws(StorageError) in
+            guard state.groups.spelling(of: name)?.utf8.elementsEqual(name.utf8) != true,
+                let archived = try GroupStore.archived(spelled: name, in: store, beside: state.groups)
+            else { return body(state.groups) }
+            return body(GroupCoordinator(limits: state.groups.limits, showing: archived))
+        }
+    }
+
+    /// Describes the groups in memory and in the archive.
+    func describeAll() throws(StorageError) -> [GroupDescription] {
+        try locked { (state) throws(StorageError) in
+            var all = state.groups.allGroups
+            let limits = state.groups.limits
+            guard state.groups.archive.earliestDeadline != nil else { return all }
+            try GroupStore.visitArchive(store) { all += GroupCoordinator(limits: limits, showing: $0).allGroups }
+            return all
+        }
+    }
+
     /// Runs `body` on the newest state.
     private func locked<Value: Sendable>(_ body: (inout State) throws(StorageError) -> Value) throws(StorageError)
         -> Value
@@ -87,7 +108,12 @@ public final class Coordinator: Sendable {
         let (results, answers) = try locked { (state) throws(StorageError) in
             var results: [Result<UInt64, RequestError>?] = []
             var answers: [@Sendable () -> Void] = []
+            try sweepGroups(before: commands, in: &state.groups)
             for command in commands {
+                if let command, let refusal = try recallGroup(for: command, in: &state.groups) {
+                    results.append(.failure(RequestError(refusal)))
+                    continue
+                }
                 if case .transactions(let command) = command?.body, let name = command.transactionalID,
                     let id = try archived(name)
                 {
@@ -132,6 +158,32 @@ public final class Coordinator: Sendable {
         }
     }
 
+    // MARK: groups that have left memory
+
+    /// Brings a command's group back from the archive.
+    /// - Returns: the refusal of the command, if memory has no capacity for the group.
+    private func recallGroup(
+        for command: CoordinatorCommand, in groups: inout GroupCoordinator
+    ) throws(StorageError) -> GroupError? {
+        guard groups.archive.earliestDeadline != nil, let name = command.groupName, groups.spelling(of: name) == nil,
+            let archived = try GroupStore.archived(spelled: name, in: store, beside: groups)
+        else { return nil }
+        groups.adopt(command.settings)
+        return groups.recall(archived)
+    }
+
+    /// Expires archived groups by an entry's first tick. It runs before the commands, while the store has all changes.
+    private func sweepGroups(
+        before commands: [CoordinatorCommand?], in groups: inout GroupCoordinator
+    ) throws(StorageError) {
+        guard groups.archive.earliestDeadline != nil else { return }
+        for case let command? in commands {
+            guard case .groups(.tick(let tick)) = command.body else { continue }
+            groups.adopt(command.settings)
+            return try GroupStore.sweepArchive(store, of: &groups, at: tick.time)
+        }
+    }
+
     // MARK: transactional ids that have left memory
 
     /// Reads an id from the archive; nil if it is not there, or is in memory. Call it with the state's lock.
@@ -169,6 +221,7 @@ public final class Coordinator: Sendable {
         try locked { (state) throws(StorageError) in
             state.groups.lowerOffsets(to: end)
             state.groups.raiseEpochs(to: epoch)
+            try GroupStore.visitArchive(store) { state.groups.reconcile($0, ends: end, epoch: epoch) }
             let changes = state.groups.drainChanges() + (epoch > 0 ? desk.withLock { $0.forget() } : [])
             guard !changes.isEmpty else { return false }
             _ = try store.apply(try GroupStore.batch(changes, time: nil), at: position)
@@ -362,6 +415,14 @@ struct CoordinatorCommand {
             ? TransactionCommand(bytes).map(Body.transactions) : GroupCommand(bytes).map(Body.groups)
         guard let body else { return nil }
         self.body = body
+    }
+
+    fileprivate var groupName: String? {
+        switch body {
+        case .groups(let command): command.groupName
+        case .transactions(.holdOffsets(let commit, _, _)): commit.group
+        case .transactions: nil
+        }
     }
 
     fileprivate var time: UInt64? {

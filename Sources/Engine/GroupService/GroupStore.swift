@@ -1,6 +1,6 @@
 // Each coordinator has a small store of its own; Docs/Formats/consumer-groups.md describes the records. Loading reads
-// all records into memory, except for the archive of transactional ids. The store also serves snapshots for new
-// replicas.
+// all records into memory, except for the archives of groups and transactional ids. The store also serves snapshots for
+// new replicas.
 import Base
 import ConsumerGroups
 import Storage
@@ -17,8 +17,10 @@ enum GroupStore {
         _ store: any KeyValueStore, limits: GroupLimits
     ) throws(StorageError) -> (groups: GroupCoordinator, transactions: TransactionCoordinator, time: UInt64) {
         var records = try store.scan(from: IDArchive.firstAgeKey, to: IDArchive.keys.to, limit: 1)
-        try read(store, from: [], to: IDArchive.keys.from, into: &records)
+        try read(store, from: [], to: GroupArchive.groupKeys.from, into: &records)
+        try read(store, from: GroupArchive.deadlineKeys.to, to: IDArchive.keys.from, into: &records)
         try read(store, from: IDArchive.keys.to, to: nil, into: &records)
+        let archive = try loadArchive(store)
         var time: UInt64 = 0
         if let place = records.firstIndex(where: { $0.key == timeKey }) {
             var reader = ByteReader(records.remove(at: place).value[...])
@@ -31,7 +33,9 @@ enum GroupStore {
                 try transactions.load(key: key, value: value)
             }
             records.removeAll { TransactionCoordinator.owns(key: $0.key) }
-            return (try GroupCoordinator(limits: limits, records: records), transactions, time)
+            var groups = try GroupCoordinator(limits: limits, records: records)
+            groups.load(archive)
+            return (groups, transactions, time)
         } catch {
             throw damage("\(error)")
         }
@@ -40,7 +44,7 @@ enum GroupStore {
     /// Returns the records of groups that a salvaged store has lost, although it has their offsets.
     static func missingGroups(in store: any KeyValueStore) throws(StorageError) -> WriteBatch {
         var records: [KeyValue] = []
-        try read(store, from: [], to: nil, into: &records)
+        try read(store, from: GroupArchive.deadlineKeys.to, to: nil, into: &records)
         var time = ByteReader((try store.get(timeKey) ?? [])[...])
         let groups = GroupChange.missingGroups(among: records.map(\.key), time: time.read(UInt64.self) ?? 0)
         return try batch(groups, time: nil)
@@ -87,7 +91,7 @@ enum GroupStore {
         return batch
     }
 
-    private static func damage(_ what: String) -> StorageError {
+    static func damage(_ what: String) -> StorageError {
         .corruption(path: "consumer groups", position: 0, detail: what)
     }
 }

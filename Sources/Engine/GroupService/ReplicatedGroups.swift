@@ -90,6 +90,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
         guard inbox.allows(FeatureLevel.coordinatorSettings) else { return nil }
         var settings = ownSettings
         settings.archivesIDs = inbox.allows(FeatureLevel.archivedIDs)
+        settings.archivesGroups = inbox.allows(FeatureLevel.archivedGroups)
         return settings
     }
 
@@ -200,12 +201,12 @@ public final class ReplicatedGroups: ConsumerGroupService {
 
     /// Reads an answer on a blocking thread.
     private func answer<Value: Sendable>(
-        from coordinator: Coordinator, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
-        _ body: @escaping @Sendable (GroupCoordinator) -> Result<Value, GroupError>
+        _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
+        _ body: @escaping @Sendable () throws(StorageError) -> Result<Value, GroupError>
     ) {
         blocking.run {
             do throws(StorageError) {
-                completion(try coordinator.read(body).mapError { RequestError($0) })
+                completion(try body().mapError { RequestError($0) })
             } catch {
                 completion(.failure(.storage("\(error)")))
             }
@@ -249,16 +250,17 @@ public final class ReplicatedGroups: ConsumerGroupService {
             guard let coordinator = coordinator(id) else {
                 return completion(.failure(.notLeader(leader: directory.leader(of: id))))
             }
-            readState(at: coordinator, completion, body)
+            readState(at: coordinator, completion) { () throws(StorageError) in try coordinator.read(about: group, body)
+            }
         }
     }
 
     private func readState<Value: Sendable>(
         at coordinator: Coordinator, _ completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
-        _ body: @escaping @Sendable (GroupCoordinator) -> Result<Value, GroupError>
+        _ body: @escaping @Sendable () throws(StorageError) -> Result<Value, GroupError>
     ) {
         let read = ReadRequest { [self] in
-            $0.proceed(orFail: completion) { answer(from: coordinator, completion, body) }
+            $0.proceed(orFail: completion) { answer(completion, body) }
         }
         inbox.post(.read(coordinator.group, read))
     }
@@ -316,9 +318,11 @@ public final class ReplicatedGroups: ConsumerGroupService {
         } then: { [self] command, coordinator, term in
             let finish: @Sendable (Result<Void, RequestError>) -> Void = { [self] result in
                 result.proceed(orFail: completion) {
-                    answer(from: coordinator, completion) { groups in
-                        Result { () throws(GroupError) in
-                            try groups.heartbeatAnswer(group: name.group, member: name.member)
+                    answer(completion) { () throws(StorageError) -> Result<HeartbeatAnswer, GroupError> in
+                        try coordinator.read { groups in
+                            Result { () throws(GroupError) in
+                                try groups.heartbeatAnswer(group: name.group, member: name.member)
+                            }
                         }
                     }
                 }
@@ -413,8 +417,9 @@ public final class ReplicatedGroups: ConsumerGroupService {
         }
         let collected = ListingInProgress(of: local.count, coordinatorCount: count, completion)
         for coordinator in local {
-            readState(at: coordinator, { collected.add($0, from: coordinator.number) }) { [directory] groups in
-                .success(groups.allGroups.map { $0.resolvingAssignments(by: directory.layout(of:)) })
+            readState(at: coordinator, { collected.add($0, from: coordinator.number) }) {
+                [directory] () throws(StorageError) -> Result<[GroupDescription], GroupError> in
+                .success(try coordinator.describeAll().map { $0.resolvingAssignments(by: directory.layout(of:)) })
             }
         }
     }

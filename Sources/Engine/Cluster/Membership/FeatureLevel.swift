@@ -61,6 +61,9 @@ public enum FeatureLevel {
     /// Evicted transactional ids that stay in their coordinator's store (tag 14 of the coordinators' commands).
     package static let archivedIDs: UInt32 = 9
 
+    /// Evicted groups that stay in their coordinator's store (tag 15 of the coordinators' commands).
+    package static let archivedGroups: UInt32 = 10
+
     /// The index of evicted producers in a partition's file and snapshot (versions 3 and 4).
     package static let evictedProducers: UInt32 = 10
 
