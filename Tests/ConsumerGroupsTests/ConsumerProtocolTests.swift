@@ -29,6 +29,21 @@ import Testing
         #expect(ConsumerProtocol.topics(inSubscription: [0, 0, 0, 0, 0, 1, 0, 1, 255]).isEmpty)
     }
 
+    @Test func everyTopicOfALongSubscriptionKeepsItsOffsets() throws {
+        var (groups, settings) = (GroupCoordinator(limits: GroupLimits()), CoordinatorSettings())
+        settings.archivesGroups = true
+        groups.adopt(settings)
+        let topics = (0...GroupLimits().subscribedTopicsMax).map { "t\($0)" }
+        let last = OffsetToCommit(partition: TopicPartition(topic: 9, partition: 0), topicName: "t1000", offset: 5)
+        let offer = ClassicProtocol(name: "range", metadata: ConsumerProtocol.subscription(to: topics))
+        let join = ClassicJoin(group: "g", memberID: "m", isNew: true, protocolType: "consumer", protocols: [offer])
+        _ = try groups.apply(.commitOffsets(OffsetCommit(group: "g", offsets: [last], time: 0))).get()
+        _ = try groups.apply(.classicJoin(join)).get()
+        let deletion = groups.apply(.deleteOffsets(group: "g", [last.partition]))
+        #expect(deletion == .failure(.groupNotEmpty(group: "g", members: 1)))
+        #expect(groups.group("g")?.members.first?.subscribedTopics == topics)
+    }
+
     @Test(arguments: ["consumer", "connect"])
     func onlyConsumersAreDescribedWithTopics(type: String) throws {
         var bench = GroupBench()

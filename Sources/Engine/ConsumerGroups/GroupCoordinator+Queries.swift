@@ -279,7 +279,7 @@ extension GroupCoordinator {
             epoch: isClassic ? group.classic.generation : group.consumer.epoch,
             assignor: isClassic ? group.classic.protocolName : group.consumer.assignor.rawValue,
             protocolType: isClassic ? group.classic.protocolType : "consumer",
-            members: (isClassic ? group.classic.descriptions(limits) : group.consumer.descriptions)
+            members: (isClassic ? group.classic.descriptions : group.consumer.descriptions)
                 .sorted { $0.id < $1.id })
     }
 }
@@ -332,7 +332,7 @@ extension ConsumerMembership {
 }
 
 extension ClassicMembership {
-    fileprivate func descriptions(_ limits: GroupLimits) -> [GroupMemberDescription] {
+    fileprivate var descriptions: [GroupMemberDescription] {
         members.values.map { member in
             // Before the first generation, no protocol is chosen.
             let offer = member.protocols.first { $0.name == protocolName } ?? member.protocols.first
@@ -341,7 +341,7 @@ extension ClassicMembership {
                 ? ConsumerProtocol.topics(inSubscription: offer?.metadata ?? []) : []
             return GroupMemberDescription(
                 id: member.id, instanceID: member.instanceID, clientID: member.clientID, clientHost: member.clientHost,
-                epoch: generation, subscribedTopics: Array(topics.prefix(limits.subscribedTopicsMax)),
+                epoch: generation, subscribedTopics: topics,
                 classicMetadata: member.metadata(in: protocolName), classicAssignment: member.assignment)
         }
     }

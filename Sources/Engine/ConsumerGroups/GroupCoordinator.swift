@@ -233,7 +233,9 @@ public struct GroupCoordinator: Sendable {
         guard settings != nil, let offsets = groups[name]?.offsets.entries, let described = group(name),
             described.protocolType == ConsumerProtocol.type
         else { return true }
-        let subscribed = Set(described.members.flatMap(\.subscribedTopics))
+        // Commands from before feature level 10 saw only the first topics of a classic member.
+        let seen = described.type == .classic && settings?.archivesGroups != true ? limits.subscribedTopicsMax : Int.max
+        let subscribed = Set(described.members.flatMap { $0.subscribedTopics.prefix(seen) })
         return partitions.contains { offsets[$0].map { subscribed.contains($0.value.topicName) } ?? false }
     }
 
