@@ -55,6 +55,24 @@ extension ProcessTests {
             #expect(after.topics == before.topics)
         }
 
+        /// A date has eight hexadecimal digits, as the id of a run does.
+        @Test func onlyRecordedTopicsAreRemoved() throws {
+            let cluster = try TestCluster(size: 1)
+            try cluster.start()
+            let node = cluster.nodes[0]
+            for topic in ["loadgen-20270105", "orders-20270105", "loadgen-00c0ffee", "mine-00c0ffee", "run-00c0ffee"] {
+                try node.change("topics create \(topic)")
+            }
+            // The record of a killed run, which made one topic.
+            try node.put("loadgen-00c0ffee", "5/topic:run-00c0ffee:1 0 16777216")
+            let run = try loadGen(
+                "run produce --topics 2 --partitions 1 --batch 10 --rate 200 --warmup 0 --duration 0.5 --no-write "
+                    + "--endpoints :\(node.grpc)", in: cluster)
+            #expect(run.status == 0, "\(run.output)\(run.errors)")
+            let left = try contents(of: cluster).topics.matches(of: /[a-z]+-[0-9a-f]{8}/).map { String($0.0) }
+            #expect(Set(left) == ["loadgen-20270105", "orders-20270105", "mine-00c0ffee"], "\(run.errors)")
+        }
+
         /// A node with `--peers` has no RESP listener unless it is given one.
         @Test(arguments: ["run kv_f --keys 200", "run kv_a --keys 200 --rate 200"])
         func keysGoOverGRPCWhereThereIsNoRESP(command: String) throws {

@@ -25,16 +25,33 @@ import Testing
     }
 
     @Test func keysOfARunAreReadBack() throws {
-        var keys = Footprint.Keys(written: 200_000)
+        var keys = OwnedData(written: 200_000)
         keys.offeredEnd += 5000
-        #expect(Footprint.Keys(keys.text(heartbeats: 7)) == keys)
+        #expect(OwnedData(keys.text(heartbeats: 7), tag: "00c0ffee") == keys)
         keys.meeting = "monday morning"
-        #expect(Footprint.Keys(keys.text(heartbeats: 7)) == keys)
+        #expect(OwnedData(keys.text(heartbeats: 7), tag: "00c0ffee") == keys)
         #expect(keys.ranges.map(\.count) == [200_000, 5000])
-        #expect(Footprint.Keys().ranges.isEmpty)
+        #expect(OwnedData().ranges.isEmpty)
         for text in ["", "1 2", "1 2 3", "1 x 16777216", "1 4294967295 16777216"] {
-            #expect(Footprint.Keys(text) == nil)
+            #expect(OwnedData(text, tag: "00c0ffee") == nil)
         }
+    }
+
+    @Test func aRecordNamesItsTopicsAndGroups() {
+        var data = OwnedData()
+        (data.topics, data.groups) = (["run-00c0ffee": 3, "ingest-00c0ffee": 1], ["groups-00c0ffee"])
+        (data.keyBytes, data.hasNamedKeys) = (300, true)
+        #expect(OwnedData(data.text(heartbeats: 7), tag: "00c0ffee") == data)
+        #expect(data.topicNames == ["ingest-00c0ffee", "run-00c0ffee", "t1-run-00c0ffee", "t2-run-00c0ffee"])
+        #expect(OwnedData(data.text(heartbeats: 7), tag: "20270105") == nil)
+    }
+
+    @Test(arguments: [
+        "load", "/", "1/topic:orders:1", "1/group:billing", "1/topic:a-00c0ffee:-1", "1/topic:a-00c0ffee:9999999999",
+    ])
+    func aTextThatNoRunWroteIsNoRecord(firstWord: String) {
+        #expect(OwnedData("1 0 16777216", tag: "00c0ffee") == OwnedData())
+        #expect(OwnedData(firstWord + " 0 16777216", tag: "00c0ffee") == nil)
     }
 
     @Test func everyKeyIsDeletedOnce() throws {
@@ -77,9 +94,9 @@ import Testing
     }
 
     @Test func aHeartbeatTellsTheSizeOfTheKeys() {
-        var keys = Footprint.Keys(written: 9)
+        var keys = OwnedData(written: 9)
         keys.keyBytes = 300
-        #expect(Footprint.Keys(keys.text(heartbeats: 1)) == keys)
-        #expect(Footprint.Keys("1/99999999 9 16777216") == Footprint.Keys(written: 9))
+        #expect(OwnedData(keys.text(heartbeats: 1), tag: "00c0ffee") == keys)
+        #expect(OwnedData("1/99999999 9 16777216", tag: "00c0ffee") == nil)
     }
 }

@@ -1,7 +1,7 @@
-// Tracks and removes the data that a run writes to an external cluster. Its topic and group names end with the run's
-// tag, and its keys begin with it. The run also creates a topic `loadgen-<tag>`, by which other runs find it, and
-// rewrites a heartbeat key of the same name every second. The next run removes the data of runs whose heartbeat has
-// stopped. Apart from the keys of a generators' meeting, names without such a tag are never touched.
+// Tracks and removes the data that a run writes to an external cluster. A run records its topics, groups and keys in
+// the key `loadgen-<tag>` before it creates them, and rewrites that key every second as a heartbeat. Other runs find
+// the key by a topic of the same name, and remove the data of a run whose heartbeat has stopped. Only recorded data is
+// ever removed. A name alone proves nothing: a date looks like a tag too.
 import Base
 import LabKit
 package import LoadCore
@@ -9,49 +9,8 @@ import StrataClient
 import Synchronization
 
 package final class Footprint: Sendable {
-    /// The two ranges of key numbers that a run may have written; both may be empty.
-    package struct Keys: Hashable, Sendable {
-        /// The number of keys, from 0, that kv_write or a `kv-*` workload may have written.
-        package var written: UInt32 = 0
-        /// One past the last key of `search`, `sweep` or `failover`.
-        package var offeredEnd = KeyValueCodec.firstOfferedKey
-        package var keyBytes: Int = KeyValueCodec.keySizes.lowerBound
-        /// A replay may have written keys that begin with the tag and a colon.
-        package var hasNamedKeys: Bool = false
-        /// The meeting of generators at which this run arrived first. The meeting's data is removed with this run's.
-        package var meeting: String?
-
-        var ranges: [Range<UInt32>] {
-            [0..<written, KeyValueCodec.firstOfferedKey..<offeredEnd].filter { !$0.isEmpty }
-        }
-
-        /// `<heartbeats>[/<key bytes>][/named] <written> <offeredEnd>[ <meeting>]`, as the run's key holds it. Older
-        /// versions don't parse the first word.
-        package func text(heartbeats: UInt64) -> String {
-            let size = keyBytes > KeyValueCodec.keySizes.lowerBound ? "/\(keyBytes)" : ""
-            return "\(heartbeats)\(size)\(hasNamedKeys ? "/named" : "") \(written) \(offeredEnd)"
-                + (meeting.map { " \($0)" } ?? "")
-        }
-
-        init(written: UInt32 = 0) { self.written = written }
-
-        init?(_ text: String) {
-            let words = text.split(separator: " ", maxSplits: 3)
-            let numbers = words.prefix(3).map { UInt32($0) }
-            guard numbers.count == 3, let written = numbers[1], let end = numbers[2],
-                written <= KeyValueCodec.firstOfferedKey, end >= KeyValueCodec.firstOfferedKey
-            else { return nil }
-            self.written = written
-            offeredEnd = end
-            let size = words[0].split(separator: "/").dropFirst().first.flatMap { Int($0) }
-            if let size, KeyValueCodec.keySizes.contains(size) { keyBytes = size }
-            hasNamedKeys = words[0].hasSuffix("/named")
-            meeting = words.count > 3 ? String(words[3]) : nil
-        }
-    }
-
     private struct State {
-        var keys = Keys()
+        var data = OwnedData()
         var heartbeats: UInt64 = 0
         var isOver = false
         var heartbeating: Task<Void, Never>?
@@ -85,12 +44,17 @@ package final class Footprint: Sendable {
         } catch {
             throw .cluster("\(error)")
         }
-        let dead = try Blocking.run { [client] in
-            let dead = try await Self.deadRuns(client)
-            try await client.createTopic(Self.prefix + tag, partitions: 1, replicationFactor: 1)
-            return dead
-        }
+        let dead = try Blocking.run { [client] in try await Self.deadRuns(client) }
+        // The record comes first, because no later run would remove a topic that has none.
         try writeHeartbeat()
+        try Blocking.run { [client] in
+            do {
+                try await client.createTopic(Self.prefix + tag, partitions: 1, replicationFactor: 1)
+            } catch {
+                _ = try? await client.delete(Array((Self.prefix + tag).utf8), isIdempotent: true)
+                throw error
+            }
+        }
         let heartbeating = Task { [self] in
             while !state.withLock({ $0.isOver }) {
                 try? await Task.sleep(for: Self.heartbeatPause)
@@ -100,7 +64,7 @@ package final class Footprint: Sendable {
         state.withLock { $0.heartbeating = heartbeating }
         for run in dead {
             do throws(LoadGenError) {
-                try remove(run.tag, run.keys)
+                try remove(run.tag, run.data)
                 say("removed the leftovers of a killed run: topics and keys of \(run.tag)")
             } catch {
                 say("the leftovers of a killed run can't be removed now: \(error)")
@@ -108,24 +72,24 @@ package final class Footprint: Sendable {
         }
     }
 
-    /// Records which keys this run may write. Call it before writing them.
-    package func cover(_ change: (inout Keys) -> Void) throws(LoadGenError) {
-        state.withLock { change(&$0.keys) }
+    /// Records data that this run may create. Call it before creating that data.
+    package func cover(_ change: (inout OwnedData) -> Void) throws(LoadGenError) {
+        state.withLock { change(&$0.data) }
         try writeHeartbeat()
     }
 
-    /// Removes this run's topics, groups and recorded keys, also when the user has asked it to stop.
+    /// Removes this run's recorded topics, groups and keys, also when the user has asked it to stop.
     /// - Parameter written: the numbers of all keys that the run may have written, if it knows them. Without RESP,
     ///   keys are deleted one by one, and this saves the requests for the others.
     package func remove(only written: [UInt32]? = nil) throws(LoadGenError) {
-        let (keys, heartbeating) = state.withLock { state in
+        let (data, heartbeating) = state.withLock { state in
             state.isOver = true
-            return (state.keys, state.heartbeating)
+            return (state.data, state.heartbeating)
         }
         defer { try? Blocking.run { [client] in await client.close() } }
         // A late heartbeat would recreate the key.
         try Blocking.run { await heartbeating?.value }
-        try remove(tag, keys, only: written)
+        try remove(tag, data, only: written)
     }
 
     private func writeHeartbeat() throws(LoadGenError) {
@@ -136,29 +100,30 @@ package final class Footprint: Sendable {
         let text = state.withLock { state -> String? in
             guard !state.isOver else { return nil }
             state.heartbeats += 1
-            return state.keys.text(heartbeats: state.heartbeats)
+            return state.data.text(heartbeats: state.heartbeats)
         }
         guard let text else { return }
         try await client.put(Array((Self.prefix + tag).utf8), Array(text.utf8), isIdempotent: true)
     }
 
-    /// The tag in the name of a run's own topic.
+    /// The tag in a name that may be that of a run's own topic.
     package static func tag(ofTopic name: String) -> String? {
         guard name.hasPrefix(prefix), name.count == prefix.count + tagDigits else { return nil }
         let tag = String(name.dropFirst(prefix.count))
         return tag.allSatisfy { $0.isHexDigit && !$0.isUppercase } ? tag : nil
     }
 
-    private static func deadRuns(_ client: StrataClient) async throws -> [(tag: String, keys: Keys)] {
-        var silent = try await client.topics().compactMap { tag(ofTopic: $0.name) }
-        let before = try await heartbeats(of: silent, client)
+    private static func deadRuns(_ client: StrataClient) async throws -> [(tag: String, data: OwnedData)] {
+        let tags = try await client.topics().compactMap { tag(ofTopic: $0.name) }
+        let before = try await heartbeats(of: tags, client)
+        var silent = before.compactMap { tag, text in OwnedData(text, tag: tag).map { (tag: tag, data: $0) } }
         let end = ContinuousClock.now + silence
         while !silent.isEmpty, ContinuousClock.now < end {
             try await Task.sleep(for: heartbeatPause)
-            let after = try await heartbeats(of: silent, client)
-            silent.removeAll { before[$0] != after[$0] }
+            let after = try await heartbeats(of: silent.map(\.tag), client)
+            silent.removeAll { before[$0.tag] != after[$0.tag] }
         }
-        return silent.map { ($0, before[$0].flatMap(Keys.init) ?? Keys()) }
+        return silent
     }
 
     private static func heartbeats(of tags: [String], _ client: StrataClient) async throws -> [String: String] {
@@ -189,29 +154,26 @@ package final class Footprint: Sendable {
         }
     }
 
-    private func remove(_ tag: String, _ keys: Keys, only written: [UInt32]? = nil) throws(LoadGenError) {
+    private func remove(_ tag: String, _ data: OwnedData, only written: [UInt32]? = nil) throws(LoadGenError) {
         if let number = UInt32(tag, radix: 16), cluster.respEndpoints.isEmpty {
             if let written {
-                try delete(tag: number, bytes: keys.keyBytes, numbers: written)
+                try delete(tag: number, bytes: data.keyBytes, numbers: written)
             } else {
-                for range in keys.ranges { try delete(tag: number, bytes: keys.keyBytes, numbers: range) }
+                for range in data.ranges { try delete(tag: number, bytes: data.keyBytes, numbers: range) }
             }
-        } else if !keys.ranges.isEmpty {
+        } else if !data.ranges.isEmpty {
             let endpoints = try cluster.keyLeader().map { [$0] } ?? cluster.respEndpoints
-            try KeyRemoval.run(tag: tag, ranges: keys.ranges, keyBytes: keys.keyBytes, by: Route(.resp, endpoints))
+            try KeyRemoval.run(tag: tag, ranges: data.ranges, keyBytes: data.keyBytes, by: Route(.resp, endpoints))
         }
         try Blocking.run { [client] in
-            if keys.hasNamedKeys { try await Self.deleteKeys(prefix: tag + ":", client) }
-            let own = Self.prefix + tag
-            let names = try await client.topics().map(\.name).filter { $0.hasSuffix("-" + tag) && $0 != own }
+            if data.hasNamedKeys { try await Self.deleteKeys(prefix: tag + ":", client) }
+            let names = data.topicNames.intersection(try await client.topics().map(\.name))
             for name in names { try await Self.delete(name, client) }
-            for group in try await client.groups() where group.name.hasSuffix("-" + tag) {
-                try await Self.deleteGroup(group.name, client)
-            }
-            if let meeting = keys.meeting { try await GeneratorMeetingPoint.clear(meeting, client) }
+            for group in data.groups { try await Self.deleteGroup(group, client) }
+            if let meeting = data.meeting { try await GeneratorMeetingPoint.clear(meeting, client) }
             // Deleted last, so that the next run can finish an incomplete cleanup.
-            try await client.delete(Array(own.utf8), isIdempotent: true)
-            try await Self.delete(own, client)
+            try await Self.delete(Self.prefix + tag, client)
+            try await client.delete(Array((Self.prefix + tag).utf8), isIdempotent: true)
         }
     }
 

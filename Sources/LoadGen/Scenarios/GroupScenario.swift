@@ -3,6 +3,7 @@
 // one process and one group, so one coordinator does all the work.
 import ArgumentParser
 import Base
+import LabCluster
 import LabKit
 import LoadCore
 import StrataClient
@@ -216,6 +217,10 @@ extension Suite {
         let plan = GroupPlan(
             endpoints: target.grpcEndpoints, name: "groups-\(codec.tagText)",
             warmupSeconds: self.plan.warmupSeconds, windowSeconds: self.plan.writeSeconds)
+        try written.cover {
+            $0.topics[plan.name] = 1
+            $0.groups.insert(plan.name)
+        }
         let live = begin(
             "groups", "\(plan.members) members, \(plan.members) partitions",
             seconds: plan.warmupSeconds + plan.windowSeconds + 3)

@@ -1,6 +1,7 @@
 // The ingest load: record batches to every partition of some topics at once, over gRPC or Kafka's protocol. Every batch
 // is different and is computed from its number. Each partition has a ledger of its acknowledged batches.
 import Base
+import LabCluster
 import LabKit
 package import LoadCore
 import Records
@@ -50,7 +51,7 @@ struct IngestPlan: Sendable {
     /// The clients of the load loop. Each client has one batch in flight.
     var clients: Int { batchesInFlightInAll ?? topicCount * Int(partitions) * batchesInFlight }
 
-    var topics: [String] { (0..<topicCount).map { $0 == 0 ? topic : "t\($0)-\(topic)" } }
+    var topics: [String] { OwnedData.topicNames(first: topic, count: topicCount) }
 
     /// Whether Strata may remove the records that later ones of the same key replace.
     var isCompacted: Bool { shape.keys > 0 && client != .foreignKafka && Self.compacts(settings) }

@@ -114,9 +114,9 @@ import Testing
     }
 
     @Test func aKilledReplayLeavesWordOfItsKeys() {
-        var keys = Footprint.Keys()
+        var keys = OwnedData()
         (keys.hasNamedKeys, keys.keyBytes) = (true, 40)
-        #expect(Footprint.Keys(keys.text(heartbeats: 3)) == keys)
+        #expect(OwnedData(keys.text(heartbeats: 3), tag: "00c0ffee") == keys)
     }
 
     @Test(arguments: [

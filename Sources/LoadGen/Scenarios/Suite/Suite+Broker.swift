@@ -1,5 +1,6 @@
 // The broker's rows: write throughput for batches and single records, read throughput, and delivery latency.
 import Base
+import LabCluster
 import LabKit
 import LoadCore
 
@@ -46,6 +47,7 @@ extension Suite {
 
     /// Measures one row on a new topic.
     private func produce(_ row: String, _ note: String, _ plan: IngestPlan, rate: Double? = nil) throws(LoadGenError) {
+        try written.cover(topicsOf: plan)
         var load = try TopicLoad(plan)
         let asked = AskedDurability(acks: plan.acks, settings: plan.settings, replicas: plan.replicas.map(Int.init))
         let durability = asked.label(promised: report.identity.durability, nodes: report.nodes)
@@ -95,6 +97,7 @@ extension Suite {
         let records = RecordScenario(
             endpoints: target.grpcEndpoints, topic: "records-\(inFlight)-\(codec.tagText)", partitions: partitions,
             loop: LoopPlan(clients: inFlight, warmupSeconds: plan.rowWarmupSeconds, windowSeconds: plan.rowSeconds))
+        try written.cover { $0.topics[records.topic] = 1 }
         try records.createTopic()
         try measureUndisturbed { () throws(LoadGenError) in
             let result = try records.run(

@@ -185,6 +185,7 @@ package final class Suite {
     func ingestRecords() throws(LoadGenError) {
         let plan = topicPlan(
             "ingest", partitions: plan.partitions, warmupSeconds: plan.warmupSeconds, seconds: plan.ingestSeconds)
+        try written.cover(topicsOf: plan)
         var load = try TopicLoad(plan)
         try measureUndisturbed { () throws(LoadGenError) in
             let live = begin(

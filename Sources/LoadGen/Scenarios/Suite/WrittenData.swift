@@ -31,10 +31,17 @@ final class WrittenData {
         footprint = try Footprint(in: cluster, tag: codec.tagText) { record.progress.say($0) }
     }
 
-    /// Registers keys before they are written.
-    func cover(_ change: (inout Footprint.Keys) -> Void) throws(LoadGenError) {
+    /// Records data as the run's own, before it is created.
+    func cover(_ change: (inout OwnedData) -> Void) throws(LoadGenError) {
         assert((footprint == nil) == (target.running == nil), "a run registers before it writes")
         try footprint?.cover(change)
+    }
+
+    /// Records the new topics of a load, in any system.
+    func cover(topicsOf plan: IngestPlan) throws(LoadGenError) {
+        assert(!plan.isExisting, "the user's topic is never removed")
+        try cover { $0.topics[plan.topic] = plan.topicCount }
+        cover(ifForeign: .topics(plan))
     }
 
     func cover(ifForeign data: ForeignData) { if target.foreign != nil { foreignData = data } }

@@ -32,6 +32,7 @@ extension Suite {
             route = Route(system == .nats ? .nats : .resp, target.foreignEndpoints)
         } else {
             let endpoints = try target.grpcEndpoints.map(SocketAddress.init(parsing:))
+            try written.cover { $0.topics[name] = 1 }
             route = Route(.produceStream, [try IngestScenario.createLog(name, endpoints: endpoints)])
         }
         route.stream = name

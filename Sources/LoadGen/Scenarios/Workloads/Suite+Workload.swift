@@ -168,7 +168,7 @@ extension Suite {
             progress.say("the records stay in \(topic.debugDescription), and are not read back")
             (ingest.topic, ingest.isExisting) = (topic, true)
         } else {
-            written.cover(ifForeign: .topics(ingest))
+            try written.cover(topicsOf: ingest)
             if ingest.topicCount > 100 { progress.say("making \(ingest.topicCount) topics, which may take minutes") }
         }
         return try TopicLoad(ingest)
@@ -191,6 +191,7 @@ extension Suite {
     private func transact(_ transact: TransactPlan, of workload: WorkloadPlan) throws(LoadGenError) {
         let (ingest, producers) = (ingestPlan(workload), plan.clients)
         if ingest.client != .grpc { try DescriptorLimit.require(connections: producers * (plan.partitions + 1)) }
+        try written.cover(topicsOf: ingest)
         try Blocking.run { try await ingest.createTopics() }
         let load = TransactLoad(transact, ingest: ingest, producers: producers)
         let (result, rows) = try load.run(live: begin(workload, "closed loop"))
