@@ -73,6 +73,24 @@ extension ProcessTests {
             #expect(Set(left) == ["loadgen-20270105", "orders-20270105", "mine-00c0ffee"], "\(run.errors)")
         }
 
+        /// The load would write for ten minutes. The disk is seen only by the node.
+        @Test(.enabled(if: OwnMounts.allow("mount -t tmpfs tmpfs ."), "needs root for a mount"))
+        func aRunStopsBeforeTheDiskIsFull() throws {
+            let cluster = try TestCluster(size: 1)
+            let node = cluster.nodes[0]
+            let data = cluster.folder.path + "/" + node.name
+            node.entry = OwnMounts.entry("mkdir -p \(data) && mount -t tmpfs -o size=400m tmpfs \(data)")
+            try cluster.start()
+            try node.put("mine", "x")
+            let before = try contents(of: cluster)
+            let run = try loadGen(
+                "run produce --partitions 1 --record-size 10KiB --batch 50 --clients 4 --duration 600 --no-write "
+                    + "--endpoints :\(node.grpc)", in: cluster)
+            #expect(run.status == 1 && run.output.contains("does not fill up"), "\(run.output)\(run.errors)")
+            #expect(!node.log.contains("refused until space is free"), "\(node.log)")
+            #expect(try contents(of: cluster) == before)
+        }
+
         /// A node with `--peers` has no RESP listener unless it is given one.
         @Test(arguments: ["run kv_f --keys 200", "run kv_a --keys 200 --rate 200"])
         func keysGoOverGRPCWhereThereIsNoRESP(command: String) throws {

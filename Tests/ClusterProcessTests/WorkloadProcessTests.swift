@@ -122,11 +122,15 @@ extension ProcessTests {
             #expect(link["replication"] ?? 0 > 0 && link["log", default: 0] + link["replication", default: 0] >= 40)
         }
 
-        /// A Redis that stores 50 keys and refuses further ones. It prints its port, and a line at its 300th GET.
+        /// A Redis that stores 50 keys and refuses further ones, and reports a `maxmemory` of 2 MB. It prints its port,
+        /// and a line at its 300th GET.
         private static let smallRedis = #"""
             import itertools, socketserver
             store, reads = {}, itertools.count(1)
             def answer(words):
+                if words == [b"INFO", b"memory"]:
+                    text = b"maxmemory:2000000\r\nused_memory:%d" % sum(map(len, list(store.values())))
+                    return b"$%d\r\n%s" % (len(text), text)
                 if words[0] == b"SET" and words[1] not in store and len(store) >= 50: return b"-OOM no room"
                 if words[0] == b"SET": store[words[1]] = words[2]
                 if words[0] != b"GET": return b"+OK"
@@ -159,6 +163,7 @@ extension ProcessTests {
 
         @Test(arguments: [
             ("--keys 60 --endpoints $a", "refused 10 of the 60 keys"), ("--keys 9 --endpoints $a,$b", "not one store"),
+            ("--keys 40 --value-size 100000 --endpoints $a", "does not fill up"),
         ])
         func aStoreThatLacksTheKeysFailsTheRun(options: String, reason: String) throws {
             let run = try againstSmallRedis("$run --duration 0.5 \(options)")

@@ -31,6 +31,19 @@ import Testing
         return plan
     }
 
+    /// A write costs 208 bytes: its key, its value and the overhead.
+    @Test func noWriteBeginsBeyondTheBudget() throws {
+        let (servers, budget) = (try SimulatedServers(), WriteBudget())
+        budget.limit(to: 1_000_000, forServer: 0)
+        budget.limit(to: 10 * 208, forServer: 1)
+        var plan = LoopPlan(clients: 4, windowSeconds: 0.2)
+        plan.budget = budget
+        #expect(try run(plan, on: servers).all.counts == OperationCounts(ok: 10))
+        #expect(budget.hasDelayed && budget.sentBytes == 2080 && budget.settledBytes == 2080)
+        budget.limit(to: 15 * 208, forServer: 1)
+        #expect(try run(plan, on: SimulatedServers()).all.counts == OperationCounts(ok: 5))
+    }
+
     /// Each of four clients ends 19 writes inside the window of 200 ms, and one at its end.
     @Test func writesAreAcknowledgedAndReadBack() throws {
         let servers = try SimulatedServers()

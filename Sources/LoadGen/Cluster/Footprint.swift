@@ -217,7 +217,7 @@ package struct KeyRemoval: LoopWorkload {
     package static func run(tag: String, ranges: [Range<UInt32>], keyBytes: Int, by route: Route) throws(LoadGenError) {
         guard let number = UInt32(tag, radix: 16) else { return }
         var plan = LoopPlan(clients: clients, windowSeconds: Footprint.removeSeconds)
-        (plan.onInterruption, plan.silenceSeconds) = (.ignore, 2 * plan.giveUpSeconds)
+        (plan.onInterruption, plan.silenceSeconds, plan.budget) = (.ignore, 2 * plan.giveUpSeconds, nil)
         var removal = KeyRemoval(tag: number, pending: ranges, keyBytes: keyBytes)
         let result = try LoadLoop.run(plan, &removal, to: route)
         guard removal.isExhausted, result.all.counts.error == 0 else {

@@ -47,6 +47,12 @@ package struct KafkaDriver: BatchClient {
         throw failure
     }
 
+    /// The advertised addresses of all brokers.
+    package func brokers() async throws -> [SocketAddress] {
+        let known = try await metadata([])
+        return try known.brokers.map { try Self.address(of: $0.nodeID, in: known) }
+    }
+
     private func ask<Request: KafkaRequest>(
         _ request: Request, at address: SocketAddress
     ) async throws -> Request.Response {

@@ -18,6 +18,8 @@ private struct LoopClient {
     var kind: Int = 0
     /// An attempt may have been applied.
     var isInDoubt: Bool = false
+    /// What its requests have taken from the plan's budget.
+    var charged: Int = 0
 }
 
 package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
@@ -172,6 +174,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
             if busy == 0, !workload.awaitsEvents, schedule?.due ?? 0 > now { lastProgress = now }
             let due = schedule?.due
             guard due ?? now < end else { return .max }
+            guard plan.budget?.admits() ?? true else { break }
             if let due {
                 guard due <= now else {
                     isAhead = true
@@ -207,7 +210,9 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         }
         clients[client].attempts += 1
         clients[client].sentAt = now
-        try wire.send(workload.request(client, in: scratch), of: client, isRetry: isRetry)
+        let request = workload.request(client, in: scratch)
+        if let budget = plan.budget, !isRetry { clients[client].charged += budget.charge(request) }
+        try wire.send(request, of: client, isRetry: isRetry)
     }
 
     /// Sends the requests whose pause is over.
@@ -328,6 +333,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
 
     private mutating func release(_ client: Int) {
         clients[client].due = 0
+        plan.budget?.settle(clients[client].charged)
         busy -= 1
         if client < plan.clients { idle.append(client) }
     }

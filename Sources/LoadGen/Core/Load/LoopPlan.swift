@@ -45,6 +45,8 @@ package struct LoopPlan: Sendable {
     package var silenceSeconds: Double = .infinity
     package var onInterruption: InterruptionRule = .fail
     package var control: LoopControl?
+    /// No operation begins while this budget is used up. Nil for a loop that stores nothing.
+    package var budget: WriteBudget? = .current
 
     package static let giveUpSecondsUsual: Double = 10
 

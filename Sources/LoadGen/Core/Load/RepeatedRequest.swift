@@ -88,7 +88,7 @@ package struct RepeatedRequest: LoopWorkload {
         until isAnswer: @escaping @Sendable (String) -> Bool
     ) throws(LoadGenError) -> String {
         var plan = LoopPlan(clients: 1, windowSeconds: seconds)
-        plan.giveUpSeconds = 2
+        (plan.giveUpSeconds, plan.budget) = (2, nil)
         var polling = RepeatedRequest(request, isAnswer: isAnswer)
         let result = try LoadLoop.run(plan, &polling, to: Route(.resp, [address]))
         guard let answer = polling.answer else {

@@ -11,6 +11,9 @@ package final class GRPCDialect: Dialect {
         case write, value, values
     }
 
+    /// A part of etcd's error for a full quota. etcd may apply a write and then answer with this error.
+    static let quotaExceeded: String = "database space exceeded"
+
     private let isEtcd: Bool
     private var session: GRPCSession = GRPCSession(answerBytesMax: RESPParser.bulkBytesMax)
     private var output: [UInt8] = []
@@ -78,7 +81,8 @@ package final class GRPCDialect: Dialect {
     private func reply(_ answer: GRPCSession.Answer, _ expects: Expectation) throws -> Reply {
         switch (answer, expects) {
         case (.refusal(let status, let reason), _):
-            // RESOURCE_EXHAUSTED did nothing. UNAVAILABLE did nothing only in Strata's own service.
+            if isEtcd, reason.contains(Self.quotaExceeded) { return .unknown(reason) }
+            // Any other RESOURCE_EXHAUSTED did nothing. UNAVAILABLE did nothing only in Strata's own service.
             if status == "8" || (status == "14" && !isEtcd) { return .tryAgain(reason) }
             // INVALID_ARGUMENT, PERMISSION_DENIED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAUTHENTICATED.
             return ["3", "7", "9", "12", "16"].contains(status) ? .refused(reason) : .unknown(reason)

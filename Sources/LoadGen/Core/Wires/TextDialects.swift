@@ -162,6 +162,8 @@ final class HTTPDialect: Dialect {
                 guard let value = value(in: reply.payload) else { return answer(client, .missing) }
                 value.withUnsafeBytes { answer(client, .value($0)) }
             case 404 where expects == .read && reply.payload.end(of: "\"found\":false") != nil: answer(client, .missing)
+            case 429 where isEtcd && reply.text.contains(GRPCDialect.quotaExceeded):
+                answer(client, .unknown(reply.text))
             // Only Strata promises that nothing was done.
             case 503 where !isEtcd, 429: answer(client, .tryAgain(reply.text))
             case 400..<500: answer(client, .refused(reply.text))

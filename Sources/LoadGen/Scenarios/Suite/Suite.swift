@@ -25,6 +25,8 @@ package final class Suite {
     /// Counts elections until faults begin.
     private var electionWatch: ElectionWatch?
     private var elections: (groups: Int, count: UInt64)?
+    /// Nil once the run writes no more.
+    private var spaceWatch: SpaceWatch?
 
     var report: RunReport { record.report }
 
@@ -71,6 +73,7 @@ package final class Suite {
         } catch {
             record.fail(error)
         }
+        if let shortage = closeSpaceWatch() { record.fail(shortage) }
         closeWatch()
         meter.stop()
         let probed = noise.stop()
@@ -113,7 +116,12 @@ package final class Suite {
             progress.say(
                 "this run writes keys that begin with \(codec.tagText) or topics that end with it, and removes them")
         }
+        if plan.workload?.requests?.isRead != true {
+            spaceWatch = try SpaceWatch(
+                try target.spaceGauges(), generators: plan.workload?.meeting?.generators ?? 1, say: progress.say)
+        }
         for scenario in scenarios {
+            if scenario == .verify, let shortage = closeSpaceWatch() { throw shortage }
             // Load alone must cause no election; faults and restarts do.
             if [.failover, .verify].contains(scenario) { closeWatch() }
             // The broker's last row leaves unsynced records in the page cache. The kernel would otherwise write them
@@ -156,6 +164,18 @@ package final class Suite {
 
     private func closeWatch() {
         if let (groups, count) = electionWatch.take()?.stop() { elections = (groups, count) }
+    }
+
+    /// Returns the run's failure, if the watch has ended the run.
+    private func closeSpaceWatch() -> LoadGenError? {
+        guard let watch = spaceWatch.take() else { return nil }
+        if watch.hasDelayedLoad {
+            record.warn(
+                "enough_space",
+                detail: "the servers have so little free space that the load had to wait for their "
+                    + "reports of it, so the figures may be too low")
+        }
+        return watch.stop().map(LoadGenError.cluster)
     }
 
     func watchNodes() { progress.watch(target.cluster?.processes ?? []) }

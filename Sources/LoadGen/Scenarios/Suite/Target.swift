@@ -110,9 +110,9 @@ package enum Target {
         }
     }
 
-    private typealias Addresses = (resp: SocketAddress?, http: SocketAddress?, grpc: SocketAddress?)
+    typealias Addresses = (resp: SocketAddress?, http: SocketAddress?, grpc: SocketAddress?)
 
-    private static func addresses(of member: RunningCluster.Member) -> Addresses {
+    static func addresses(of member: RunningCluster.Member) -> Addresses {
         let http = member.details.listeners["http"].flatMap { try? SocketAddress(parsing: $0) }
         return (member.resp, http, try? SocketAddress(parsing: member.grpc))
     }

@@ -134,6 +134,7 @@ private final class TransactProducer {
     private var nextPartition: UInt32
     /// The batches without an acknowledgement, the oldest first.
     private var inFlight: [Pending] = []
+    private let budget: WriteBudget? = .current
 
     init(_ load: TransactLoad, number: Int, gate: TaskWire.Gate) {
         self.load = load
@@ -275,6 +276,10 @@ private final class TransactProducer {
 
     private func write(_ count: Int, in transaction: Int, _ send: Send) async throws -> Pending {
         try await drain(to: inFlightMax - 1)
+        while budget?.admits() == false, !gate.isEnding {
+            try await drain(to: 0)
+            try await Task.sleep(for: .milliseconds(5))
+        }
         let first = load.ledger.checker.withLock { $0.write(count, in: transaction) }
         let sizes = load.ingest.shape.recordBytes
         let values = (first.index..<first.index + count).map { index in
@@ -283,7 +288,13 @@ private final class TransactProducer {
                 bytes: sizes.lowerBound + (sizes.count > 1 ? random.below(sizes.count) : 0))
         }
         defer { nextPartition = (nextPartition + 1) % load.ingest.partitions }
-        return try await send(values, nextPartition)
+        guard let budget else { return try await send(values, nextPartition) }
+        let charged = budget.charge(bytes: count * sizes.upperBound)
+        let pending = try await send(values, nextPartition)
+        return {
+            defer { budget.settle(charged) }
+            try await pending()
+        }
     }
 
     private func drain(to count: Int) async throws {

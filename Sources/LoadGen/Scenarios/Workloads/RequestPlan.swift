@@ -21,6 +21,18 @@ enum RequestPlan: Hashable, Sendable {
         "ZINCRBY", "XADD",
     ]
 
+    /// Commands that need no space, so that even a full server may get them.
+    private static let readingCommands: Set<String> = [
+        "GET", "MGET", "GETRANGE", "STRLEN", "EXISTS", "TTL", "PTTL", "TYPE", "SCAN", "HGET", "HMGET", "HGETALL",
+        "LRANGE", "SISMEMBER", "SMEMBERS", "ZRANGE", "ZSCORE", "XRANGE", "PING", "ECHO",
+    ]
+
+    /// Whether each request is known to store nothing.
+    var isRead: Bool {
+        guard case .command(let words, _) = self else { return false }
+        return words.first.map { Self.readingCommands.contains($0.uppercased()) } ?? false
+    }
+
     /// Whether each request is known to write.
     var isWrite: Bool {
         guard case .command(let words, _) = self else { return true }
