@@ -26,7 +26,7 @@ enum LabRun {
         let options = stages[0].command.options
         var plans = try plans(stages)
         if let workload = plans[0].workload, workload.isDryRun {
-            StandardOutput.write(workload.text(in: plans[0]))
+            StandardOutput.write(Secrets.hidden(inMessage: workload.text(in: plans[0])))
             return .success
         }
         guard plans.count == 1 || !options.json else {

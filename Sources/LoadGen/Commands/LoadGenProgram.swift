@@ -30,7 +30,7 @@ package enum LoadGenProgram {
             return try run(expanded)
         } catch {
             let located = error.exitCode == .usage ? line?.located(error.description) : nil
-            StandardError.write("\(ProgramName.loadGen): \(located ?? error.description)\n")
+            StandardError.write("\(ProgramName.loadGen): \(Secrets.hidden(inMessage: located ?? error.description))\n")
             return error.exitCode
         }
     }
@@ -48,7 +48,7 @@ package enum LoadGenProgram {
             let message = LoadGenCommand.message(for: error)
             if line.located(message) != nil { throw .usage(message) }
             if let slip = TypingSlip.explain(line.words, refusedWith: message) { throw .usage(slip) }
-            StandardError.write(text)
+            StandardError.write(Secrets.hidden(inMessage: text))
             return .usage
         }
         if let direct = command as? any DirectCommand { return try direct.execute(line.words) }

@@ -41,7 +41,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
             guard Set(named.map(\.scenarios)).count == named.count else { throw .usage("a run is named twice") }
         }
         merged.name = name
-        merged.command = [ProgramName.loadGen] + arguments
+        merged.command = [ProgramName.loadGen] + Secrets.hidden(in: arguments)
         merged.scenarios = []
         merged.checks = []
         merged.meeting = nil

@@ -39,6 +39,11 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
             StandardOutput.write(typed.map(Self.quoted).joined(separator: " ") + "\n")
             return .success
         }
+        guard !line.contains(where: { $0.contains(Secrets.mark) }) else {
+            throw .usage(
+                "the command had credentials, which are not stored; leave --run out, and put them in place of "
+                    + Secrets.mark)
+        }
         let words = prefix + [executable] + line.dropFirst()
         let argv = words.map { strdup($0) } + [nil]
         execvp(words[0], argv)
@@ -56,7 +61,10 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         guard let arguments = comparison.repeatingArguments else {
             throw .usage("that comparison has no command line; an earlier version made it, or it compares stored runs")
         }
-        return (comparison.environment, [ProgramName.loadGen] + arguments, comparison.changes(to: environment))
+        return (
+            comparison.environment, [ProgramName.loadGen] + Secrets.hidden(in: arguments),
+            comparison.changes(to: environment)
+        )
     }
 
     /// Returns the run's command line. Adds `--seed` if the run chose its seed at random.

@@ -17,7 +17,8 @@ extension ComparisonReport.Side {
 
     /// Every setting of the run's servers. One that came from the environment also stands under its variable.
     static func settings(of report: RunReport, options: [RunOption]) -> [String: String] {
-        var settings = ["options": options.isEmpty ? "none" : ComparisonText.shellLine(options.map(\.word))]
+        let words = Secrets.hidden(in: options.map(\.word))
+        var settings = ["options": words.isEmpty ? "none" : ComparisonText.shellLine(words)]
         settings["nodes"] = String(report.nodes)
         settings["build"] = report.servers.map { $0.version + ($0.commit.isEmpty ? "" : " (\($0.commit))") }
         let own = RunEnvironment.version.replacing("strata-loadgen", with: "strata")

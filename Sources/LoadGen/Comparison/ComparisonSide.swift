@@ -62,11 +62,12 @@ extension ComparisonSide {
             let words = try ShellWords.split(text, of: "--side")
             let sorted = try RunWords(words)
             if let stray = sorted.operands.first(where: { !$0.hasPrefix(label) || $0 == label }) {
+                let shown = Secrets.hidden(inOptions: text)
                 throw .usage(
-                    "--side \(TypedValue.quoted(text)): \(TypedValue.quoted(stray)) is not an option; write options "
+                    "--side \(TypedValue.quoted(shown)): \(TypedValue.quoted(stray)) is not an option; write options "
                         + "such as '--io uring', and name=WORD for a label")
             }
-            let typed = words.isEmpty ? "defaults" : words.joined(separator: " ")
+            let typed = words.isEmpty ? "defaults" : Secrets.hidden(in: words).joined(separator: " ")
             var name = sorted.operands.last.map { String($0.dropFirst(label.count)) } ?? typed
             while sides.contains(where: { $0.name == name }) { name += " again" }
             sides.append(ComparisonSide(name: name, executable: executable, options: sorted.options))

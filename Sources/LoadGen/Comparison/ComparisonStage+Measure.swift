@@ -10,7 +10,7 @@ extension ComparisonStage {
     private static let pointsPerBudget: Int = 4
 
     /// Refuses wrong sides, then measures for as long as `options` say. An interruption keeps the complete blocks.
-    /// - Parameter arguments: LoadGen's command line without secrets; it is stored in the result.
+    /// - Parameter arguments: LoadGen's command line; the result stores it without credentials.
     static func measure(
         _ measurements: [Measurement], kind: ComparisonKind, options: BlockOptions, arguments: [String],
         notes: [String] = []
@@ -27,8 +27,9 @@ extension ComparisonStage {
             throw .usage("\(first.name) is not measured (\(first.untouchedReason ?? "")); choose other --rows")
         }
         var result = emptyResult(kind, seed: options.anySeed, quick: options.quick)
-        result.command = arguments
-        result.notes = notes + RunNotes.split(arguments).notes.map { "Note: \($0)" }
+        let shown = Secrets.hidden(in: arguments)
+        result.command = shown
+        result.notes = notes + RunNotes.split(shown).notes.map { "Note: \($0)" }
         result.slowdownLimit = options.failIfSlower
         let measured = measurements.filter { $0.untouchedReason == nil }
         let points = measured.filter { $0.place != nil }.map(\.sides.count).reduce(0, +)

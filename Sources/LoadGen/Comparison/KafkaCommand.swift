@@ -71,6 +71,7 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
 
     private func check() throws(LoadGenError) {
         try options.check()
+        try SocketAddress.refuseCredentials(in: brokers ?? "")
         try OptionValue.check("nodes", nodes, 1...SuitePlan.nodesMax)
         try OptionValue.check("partitions", partitions, 1...SuitePlan.partitionsMax)
         if let seconds, !(0.1...600).contains(seconds) { throw .usage("--seconds must be between 0.1 and 600") }

@@ -1,4 +1,5 @@
 // Splits the value of an option that holds further options. It knows a shell's quotes, and expands nothing.
+import LabKit
 import UserInput
 
 package enum ShellWords {
@@ -22,7 +23,10 @@ package enum ShellWords {
                 word = (word ?? "") + String(character)
             }
         }
-        if let quote { throw .usage("\(option) \(TypedValue.quoted(text)) lacks a closing \(quote)") }
+        if let quote {
+            throw .usage(
+                "\(option) \(TypedValue.quoted(Secrets.hidden(in: [option, text])[1])) lacks a closing \(quote)")
+        }
         return words + (word.map { [$0] } ?? [])
     }
 }

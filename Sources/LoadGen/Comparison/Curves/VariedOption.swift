@@ -1,5 +1,6 @@
 // The value of `--vary`: an option of the load or of the servers, and the values that a curve gives it.
 import CommandOptions
+import LabKit
 import LoadCore
 import UserInput
 
@@ -17,6 +18,9 @@ struct VariedOption: Codable, Hashable, Sendable {
 
     /// Parses `clients=1,8,64`. Values that have commas are separated by semicolons.
     init(parsing text: String) throws(LoadGenError) {
+        guard Secrets.hidden(inOptions: text) == text else {
+            throw .usage("the values of --vary name the results, so they can't hold credentials; use --side for each")
+        }
         let parts = text.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
         name = String(TypedValue.word(parts[0]).drop { $0 == "-" })
         guard parts.count == 2, name.wholeMatch(of: /[a-z][a-z0-9-]*/) != nil else {

@@ -1,6 +1,7 @@
 // `LoadGen compare programs`: each side is a command line, for a load that `LoadGen run` can't make. The program takes
 // one sample and prints its figures. The blocks, the statistics and the report are those of every comparison.
 import LabCluster
+import LabKit
 import LoadCore
 import UserInput
 
@@ -30,7 +31,8 @@ struct SampledPrograms {
             guard !words.isEmpty, label != ComparisonSide.label else {
                 throw .usage("--side \(TypedValue.quoted(text)) is not a command; write 'name=WORD PROGRAM ARGUMENTS'")
             }
-            var name = label.map { String($0.dropFirst(ComparisonSide.label.count)) } ?? words.joined(separator: " ")
+            let typed = Secrets.hidden(in: words).joined(separator: " ")
+            var name = label.map { String($0.dropFirst(ComparisonSide.label.count)) } ?? typed
             while sides.contains(where: { $0.name == name }) { name += " again" }
             sides.append((name, words))
         }

@@ -15,6 +15,7 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
 
     /// Accepts `host:port`, `[IPv6]:port` and `:port` (loopback), also after `http://`. Names are resolved here, once.
     package init(parsing text: String) throws(LoadGenError) {
+        try Self.refuseCredentials(in: text)
         guard let parts = TypedValue.endpoint(text).address.wholeMatch(of: /(?:\[([^\[\]]+)\]|([^:\[\]]*)):([^:]*)/),
             let port = UInt16(parts.3), port > 0
         else {
@@ -23,6 +24,13 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         }
         let host = parts.1 ?? parts.2 ?? ""
         try self.init(host: host.isEmpty ? "127.0.0.1" : String(host), port: port)
+    }
+
+    /// Refuses addresses with a user or a password, without quoting them. Call it before a list is split at its commas,
+    /// because a password may have one.
+    package static func refuseCredentials(in text: String) throws(LoadGenError) {
+        guard text.contains("@") else { return }
+        throw .usage("an address can't hold a user or a password; write host:port, and give --user and --password-file")
     }
 
     /// A name with addresses of both kinds stands for its IPv4 address.

@@ -41,7 +41,7 @@ public enum JSONReport {
         guard !text.allSatisfy(\.isWhitespace) else { throw LabError("this is not a report of LoadGen: it is empty") }
         let decoder = JSONDecoder()
         decoder.keyDecodingStrategy = .convertFromSnakeCase
-        let report: RunReport
+        var report: RunReport
         do {
             report = try decoder.decode(RunReport.self, from: Data(text.utf8))
         } catch {
@@ -53,6 +53,8 @@ public enum JSONReport {
         if let path = StoredNumbers.firstExcess(in: report) {
             throw LabError("\(path.dropFirst()) is beyond 1e15, which no run measures; the report is damaged")
         }
+        // Releases up to 0.19.0 stored the command line as it was typed.
+        report.command = Secrets.hidden(in: report.command)
         return report
     }
 

@@ -28,7 +28,7 @@ public struct RunReport: Codable, Hashable, Sendable {
     public var state: State
     /// What went wrong, when `state` is `failed`. An aborted run may have an explanation here too.
     public var failure: String?
-    /// The command line, starting with the program.
+    /// The command line, starting with the program. Credentials are hidden.
     public var command: [String]
     /// The start time in ISO 8601, UTC.
     public var started: String
@@ -83,7 +83,7 @@ public struct RunReport: Codable, Hashable, Sendable {
         self.suite = suite
         self.name = name
         state = .complete
-        self.command = command
+        self.command = Secrets.hidden(in: command)
         self.started = started.iso8601
         seconds = 0
         self.seed = seed

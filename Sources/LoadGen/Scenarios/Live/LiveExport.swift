@@ -19,12 +19,12 @@ package final class LiveExport: Sendable {
     /// Listens at once; sends once there is something to send.
     /// - Throws: `usage` if the address can't be bound.
     package init(_ options: LiveOptions) throws(LoadGenError) {
-        let source = source
+        let (source, urls) = (source, try options.urls())
         listener = try options.address().map { address throws(LoadGenError) in
             try MetricsListener(address) { source.metrics.text }
         }
-        let writes = options.remoteWrite.map { MetricsPusher(RemoteWrite(url: $0)) { source.metrics } }
-        let gateway = options.pushGateway.map { MetricsPusher(PushGateway(url: $0)) { source.metrics } }
+        let writes = urls.remoteWrite.map { MetricsPusher(RemoteWrite(url: $0)) { source.metrics } }
+        let gateway = urls.pushGateway.map { MetricsPusher(PushGateway(url: $0)) { source.metrics } }
         pushers = [writes, gateway].compactMap(\.self)
     }
 

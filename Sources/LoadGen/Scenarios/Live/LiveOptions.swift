@@ -1,6 +1,5 @@
 // The options for exporting live metrics. Export is off by default.
 import ArgumentParser
-import Foundation
 package import LoadCore
 
 package struct LiveOptions: ParsableArguments {
@@ -21,13 +20,13 @@ package struct LiveOptions: ParsableArguments {
         return try SocketAddress(parsing: metricsListen)
     }
 
+    /// The URLs of the receivers that were given.
+    func urls() throws(LoadGenError) -> (remoteWrite: ReceiverURL?, pushGateway: ReceiverURL?) {
+        (try ReceiverURL(remoteWrite, of: "--remote-write"), try ReceiverURL(pushGateway, of: "--push-gateway"))
+    }
+
     package func check() throws(LoadGenError) {
         _ = try address()
-        for (name, text) in [("remote-write", remoteWrite), ("push-gateway", pushGateway)] {
-            guard let text else { continue }
-            guard let url = URL(string: text), ["http", "https"].contains(url.scheme), url.host?.isEmpty == false else {
-                throw .usage("--\(name) needs a URL such as http://127.0.0.1:9090, not '\(text)'")
-            }
-        }
+        _ = try urls()
     }
 }

@@ -68,6 +68,10 @@ final class MetricsPusher: Sendable {
             let response = try NodeProbe.client.execute(
                 request: request, delegate: delegate, deadline: .now() + .seconds(Int64(Self.answerSeconds))
             ).wait()
+            // Such an answer may repeat the credentials.
+            if [401, 403].contains(response.status.code) {
+                return warn("answers \(response.status.code); its URL needs the right user and password")
+            }
             guard (200..<300).contains(response.status.code) else {
                 let body = response.body.map { String(buffer: $0) } ?? ""
                 return warn("answers \(response.status.code): \(body.prefix(200))")
@@ -88,7 +92,7 @@ final class MetricsPusher: Sendable {
 
 /// Prometheus' remote write 1.0: protobuf and snappy.
 struct RemoteWrite: MetricsReceiver {
-    let url: String
+    let url: ReceiverURL
 
     var name: String { "the remote write at \(url)" }
 
@@ -113,7 +117,7 @@ struct RemoteWrite: MetricsReceiver {
             "Content-Type": "application/x-protobuf", "Content-Encoding": "snappy",
             "X-Prometheus-Remote-Write-Version": "0.1.0", "User-Agent": "strata-loadgen",
         ]
-        return try HTTPClient.Request(url: url, method: .POST, headers: headers, body: .bytes(body))
+        return try url.request(.POST, headers: headers, body: .bytes(body))
     }
 
     private static func message(
@@ -143,7 +147,7 @@ struct RemoteWrite: MetricsReceiver {
 
 /// A Pushgateway. It keeps the last push, so the final push holds the run's results.
 struct PushGateway: MetricsReceiver {
-    let url: String
+    let url: ReceiverURL
 
     var name: String { "the Pushgateway at \(url)" }
 
@@ -159,9 +163,8 @@ struct PushGateway: MetricsReceiver {
     private func request(_ text: String) throws -> HTTPClient.Request? {
         guard !text.isEmpty else { return nil }
         let host = ProcessInfo.processInfo.hostName.addingPercentEncoding(withAllowedCharacters: .alphanumerics) ?? ""
-        let base = url.hasSuffix("/") ? String(url.dropLast()) : url
-        return try HTTPClient.Request(
-            url: "\(base)/metrics/job/loadgen/instance/\(host.isEmpty ? "unknown" : host)", method: .PUT,
+        return try url.request(
+            .PUT, path: "/metrics/job/loadgen/instance/\(host.isEmpty ? "unknown" : host)",
             headers: ["Content-Type": "text/plain; version=0.0.4"], body: .string(text))
     }
 }

@@ -256,6 +256,7 @@ package struct LabOptions: ParsableArguments {
 
     private func check(_ plan: SuitePlan) throws(LoadGenError) {
         try live.check()
+        for list in [endpoints, respEndpoints] { try SocketAddress.refuseCredentials(in: list ?? "") }
         try OptionValue.check("nodes", plan.nodes, 1...SuitePlan.nodesMax)
         try OptionValue.check("clients", plan.clients, 1...SuitePlan.clientsMax)
         for size in [plan.valueSizes.lowerBound, plan.valueBytes] {
