@@ -222,17 +222,41 @@ import Testing
         #expect(fed.state.record(named: "old")?.settingsInForce.retentionMilliseconds == 3_600_000)
     }
 
+    /// One member replays the log, and the other goes on from a state that was stored at level 9.
+    @Test(arguments: [false, true]) func onlyTopicsFromBeforeLevel10KeepAWeek(isStored: Bool) throws {
+        var fed = Fed(["a", "b", "c"], level: 1)
+        #expect(fed.error(.createTopic(name: "first", partitions: 1)) == nil)
+        fed.apply(.featureLevel(9))
+        #expect(fed.create("old") == nil && fed.create("set") == nil)
+        let id = try #require(fed.state.record(named: "set")).id
+        fed.apply(.topics(.change(id: id, replicationFactor: 0, settings: [.init(.retentionMilliseconds, 5)])))
+        let old = try #require(fed.state.record(named: "old"))
+        #expect(old.settings == TopicSettings() && old.settingsInForce.retentionMilliseconds == 604_800_000)
+        func store() throws {
+            let snapshot = ControllerSnapshot(fed.state, at: SnapshotPoint(index: fed.index, term: 1))
+            if isStored { fed.state = try ControllerSnapshot(encoded: snapshot.encoded, from: "state").state }
+        }
+        try store()
+        #expect(fed.apply(.featureLevel(10)).1.topics.map(\.name) == ["old", "set"])
+        #expect(fed.create("new") == nil && fed.apply(.featureLevel(10)).1.topics.isEmpty)
+        try store()
+        #expect(fed.state.records.map(\.settingsInForce.retentionMilliseconds) == [nil, 604_800_000, 5, nil])
+        #expect(fed.state.record(named: "old")?.settings[.retentionMilliseconds] == 604_800_000)
+    }
+
     @Test func settingsAreCheckedByName() throws {
         typealias Change = TopicSettings.Change
         var settings = TopicSettings()
-        #expect(settings.retentionMilliseconds == 604_800_000 && settings.retentionBytes == nil)
+        #expect(settings.retentionMilliseconds == nil && settings.retentionBytes == nil)
         for (name, value) in [("retention.ms", "-1"), ("retention.bytes", "1000000"), ("max.message.bytes", "1024")] {
             settings.apply(try Change(name: name, value: value))
         }
         #expect(settings.retentionMilliseconds == nil && settings.retentionBytes == 1_000_000)
         #expect(settings.maxMessageBytes == 1024)
+        settings.apply(try Change(name: "retention.ms", value: "5"))
+        #expect(settings.retentionMilliseconds == 5)
         settings.apply(try Change(name: "retention.ms", value: ""))
-        #expect(settings.retentionMilliseconds == 604_800_000)
+        #expect(settings.retentionMilliseconds == nil)
         let refused = [
             ("min.insync.replicas", "0"), ("retention", "1"), ("retention.ms", "-2"), ("retention.ms", "soon"),
             ("segment.bytes", "-1"), ("max.message.bytes", "18446744073709551615"),

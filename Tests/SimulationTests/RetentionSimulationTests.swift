@@ -39,6 +39,10 @@ import Testing
                 seed: seed, snapshots: .small, featureLevel: featureLevel)
             let isLed = cluster.world.run(for: 10 * second, until: { [cluster] in cluster.leader != nil })
             #expect(isLed, "seed \(seed): no leader")
+            if featureLevel < FeatureLevel.supported {
+                let inbox = try #require(cluster.nodes[0].node).host.inbox
+                try #require(cluster.world.run(for: 10 * second) { inbox.allows(featureLevel) })
+            }
             var topic = NewTopic(name: TopicOracle.topic, partitions: 1)
             for (name, value) in settings { topic.settings.append(try .init(name: name, value: value)) }
             cluster.nodes[0].node?.broker.createTopic(topic, ifNotExists: false) { _ in }
@@ -136,17 +140,16 @@ import Testing
         }
     }
 
-    /// There was no retention before feature level 2, so an upgrade must not begin to remove such a topic's records.
-    @Test(arguments: [1, FeatureLevel.supported])
-    func onlyANewTopicLosesItsRecordsAfterAWeek(level: UInt32) throws {
+    /// That holds during an upgrade too, while older members take a missing setting for a week.
+    @Test(arguments: [1, 9, FeatureLevel.supported])
+    func aNewTopicKeepsItsRecords(level: UInt32) throws {
         let run = try Run(seed: 1, settings: [:], featureLevel: level)
         run.produce(for: 2 * Self.second)
         let end = UInt64(run.answers.acknowledged.withLock { $0.count })
         try #require(end > 0)
         run.cluster.skippedMilliseconds = 8 * 24 * 3_600_000
         run.world.run(for: 20 * Self.second)
-        let start = level < FeatureLevel.topicPlacement ? 0 : end
-        #expect(run.ranges == [start...end, start...end, start...end])
+        #expect(run.ranges == [0...end, 0...end, 0...end])
     }
 
     @Test(arguments: 0..<6 as Range<UInt64>)

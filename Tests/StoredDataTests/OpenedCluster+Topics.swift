@@ -15,7 +15,9 @@ extension OpenedCluster {
             let written = try #require(contents.topics[topic.name])
             #expect(topic.replicationFactor == written.replicationFactor, "\(topic.name)")
             // A release without replication factors had no retention either: it kept all records.
-            let settings = written.replicationFactor == 0 ? ["retention.ms": "-1"] : written.settings
+            var settings = written.replicationFactor == 0 ? ["retention.ms": "-1"] : written.settings
+            // Later releases kept them for a week, until feature level 10.
+            if contents.featureLevel ?? 0 < 10 { settings["retention.ms"] = settings["retention.ms"] ?? "604800000" }
             let set = topic.settings.filter { !$0.isDefault }.map { ($0.name, $0.value) }
             #expect(Dictionary(uniqueKeysWithValues: set) == settings, "\(topic.name)")
             try #require(topic.partitions.count == written.partitions.count, "\(topic.name)")

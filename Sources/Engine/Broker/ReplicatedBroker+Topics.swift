@@ -8,6 +8,9 @@ extension ReplicatedBroker {
     public func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
+        // Members below this level would take a missing `retention.ms` for a week.
+        let meansAWeek = inbox.allows(FeatureLevel.topicPlacement) && !inbox.allows(FeatureLevel.lastingRecords)
+        let topic = topic.withRetention(orElse: defaultRetention ?? (meansAWeek ? TopicSettings.unlimited : nil))
         if let error = check(topic) { return completion(.failure(error)) }
         if topics.record(topic.name) == nil, let error = refusalOfPartitions { return completion(.failure(error)) }
         propose(command(creating: topic), olderForm: olderForm(of: topic)) { result in
@@ -307,6 +310,14 @@ extension ReplicatedBroker: TopicValidation {
 extension NewTopic {
     /// The settings with which the topic begins.
     package var initialSettings: TopicSettings { TopicSettings().applying(settings) }
+
+    /// This topic with a `retention.ms`, unless it has its own.
+    package func withRetention(orElse milliseconds: UInt64?) -> NewTopic {
+        guard let milliseconds, initialSettings[.retentionMilliseconds] == nil else { return self }
+        var topic = self
+        topic.settings.append(.init(.retentionMilliseconds, milliseconds))
+        return topic
+    }
 }
 
 extension BrokerLimits {

@@ -32,6 +32,8 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     let transactionWatch: TransactionWatch
     /// `max.message.bytes` of the topics that don't set it.
     let defaultBatchBytes: Int
+    /// The `retention.ms` that a new topic gets unless it sets one; nil for no limit.
+    let defaultRetention: UInt64?
 
     /// How long a reader waits to learn whether a topic exists, or where a log ends, in nanoseconds.
     static let confirmationTimeout = UInt64(BrokerLimits.readyWaitMilliseconds) * 1_000_000
@@ -54,10 +56,11 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
         inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
         members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
         cleaning: LogCleaner.Options, coordinators: (any TransactionCoordinators)?,
-        defaultBatchBytes: Int = BrokerLimits.batchBytesMax, wallClock: AgreedClock,
+        defaultBatchBytes: Int = BrokerLimits.batchBytesMax, defaultRetention: UInt64? = nil, wallClock: AgreedClock,
         clock: @escaping @Sendable () -> UInt64
     ) {
-        (self.defaultBatchBytes, self.wallClock) = (defaultBatchBytes, wallClock)
+        (self.defaultBatchBytes, self.defaultRetention) = (defaultBatchBytes, defaultRetention)
+        self.wallClock = wallClock
         cleaner = LogCleaner(
             topics: topics, statuses: statuses, inbox: inbox, disk: disk, blocking: blocking, options: cleaning)
         self.inbox = inbox

@@ -60,6 +60,8 @@ public final class Node {
         package var cleaning: LogCleaner.Options = LogCleaner.Options()
         /// `max.message.bytes` of the topics that don't set it.
         package var batchBytes: Int = BrokerLimits.batchBytesMax
+        /// The `retention.ms` that a new topic gets unless it sets one; nil for no limit.
+        package var topicRetentionMs: UInt64?
         package var coordinators: CoordinatorSettings = CoordinatorSettings()
         /// The disk's reserve when the node started.
         var reserveBytes: UInt64 = DiskSpace.reserveBytesMax
@@ -171,7 +173,7 @@ public final class Node {
                 (keyValue.store?.memory.unwrittenBytes ?? 0) + consumerGroups.unwrittenBytes
             },
             blocking: blocking, cleaning: options.cleaning, coordinators: routes, defaultBatchBytes: options.batchBytes,
-            wallClock: time, clock: clock)
+            defaultRetention: options.topicRetentionMs, wallClock: time, clock: clock)
         administration = ReplicatedAdministration(
             inbox: inbox, statuses: statuses, members: host.members, topics: topics, clusterID: cluster.id)
     }

@@ -12,6 +12,8 @@ package struct KafkaSettings: Hashable, Sendable {
     /// How long a member of the consumer protocol may be silent.
     package var consumerSessionMs: UInt32 = 45_000
     package var batchBytes: Int = 8 << 20
+    /// The `retention.ms` that a new topic gets unless it sets one; nil for no limit.
+    package var topicRetentionMs: UInt64?
     package var transactionTimeoutMsMax: Int32 = 900_000
     package var sessionTimeoutMsMax: UInt32 = 1_800_000
     package var offsetRetentionMs: UInt64 = 604_800_000
@@ -24,6 +26,7 @@ package struct KafkaSettings: Hashable, Sendable {
         createsTopics = try text(.kafkaCreateTopics) != "false"
         defaultPartitions = try text(.kafkaPartitions).flatMap { UInt32($0) } ?? 1
         batchBytes = try text(.topicBatchBytes).flatMap { Int($0) } ?? batchBytes
+        topicRetentionMs = try text(.topicRetention).flatMap { UInt64($0) }.flatMap { $0 == 0 ? nil : $0 }
         transactionTimeoutMsMax = try text(.transactionTimeoutMax).flatMap { Int32($0) } ?? transactionTimeoutMsMax
         sessionTimeoutMsMax = try text(.groupSessionMax).flatMap { UInt32($0) } ?? sessionTimeoutMsMax
         offsetRetentionMs = try text(.groupRetention).flatMap { UInt64($0) } ?? offsetRetentionMs
@@ -48,6 +51,10 @@ extension Setting {
     static let topicBatchBytes: Setting = Setting(
         "topic", "batch", "bytes", kind: .number(1024...32 << 20, unit: "bytes"), standard: "8388608",
         help: "The largest batch, in bytes, of a topic that does not set max.message.bytes; the same on all nodes.")
+    static let topicRetention: Setting = Setting(
+        "topic", "retention", kind: .number(0...3_153_600_000_000, unit: "milliseconds"), standard: "0",
+        help: "The retention.ms, in milliseconds, that a new topic gets unless it sets one; 0 for no limit; the same "
+            + "on all nodes.")
     static let transactionTimeoutMax: Setting = Setting(
         "transaction", "timeout", "max", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"),
         standard: "900000",
@@ -60,9 +67,8 @@ extension Setting {
         help: "How long a consumer group without members keeps its offsets, in milliseconds; the same on all nodes.")
 
     static let ofKafka: [Setting] = [
-        kafkaProtocol, kafkaCreateTopics, kafkaPartitions, kafkaSessionTimeout, topicBatchBytes, transactionTimeoutMax,
-        groupSessionMax,
-        groupRetention,
+        kafkaProtocol, kafkaCreateTopics, kafkaPartitions, kafkaSessionTimeout, topicBatchBytes, topicRetention,
+        transactionTimeoutMax, groupSessionMax, groupRetention,
     ]
 }
 
@@ -73,6 +79,7 @@ struct KafkaOptions: ParsableArguments {
     @Option(help: Setting.kafkaPartitions.flagHelp) var kafkaPartitions: String?
     @Option(help: Setting.kafkaSessionTimeout.flagHelp) var kafkaSessionTimeout: String?
     @Option(help: Setting.topicBatchBytes.flagHelp) var topicBatchBytes: String?
+    @Option(help: Setting.topicRetention.flagHelp) var topicRetention: String?
     @Option(help: Setting.transactionTimeoutMax.flagHelp) var transactionTimeoutMax: String?
     @Option(help: Setting.groupSessionMax.flagHelp) var groupSessionMax: String?
     @Option(help: Setting.groupRetention.flagHelp) var groupRetention: String?
@@ -81,7 +88,7 @@ struct KafkaOptions: ParsableArguments {
         [
             (.kafkaProtocol, kafkaProtocol), (.kafkaCreateTopics, kafkaCreateTopics),
             (.kafkaPartitions, kafkaPartitions), (.kafkaSessionTimeout, kafkaSessionTimeout),
-            (.topicBatchBytes, topicBatchBytes),
+            (.topicBatchBytes, topicBatchBytes), (.topicRetention, topicRetention),
             (.transactionTimeoutMax, transactionTimeoutMax), (.groupSessionMax, groupSessionMax),
             (.groupRetention, groupRetention),
         ]

@@ -100,6 +100,7 @@ package struct NodeService: Service {
             options.history = configuration.keepsHistory
             options.rack = configuration.rack
             options.batchBytes = configuration.kafka.batchBytes
+            options.topicRetentionMs = configuration.kafka.topicRetentionMs
             options.coordinators.transactionTimeoutMsMax = configuration.kafka.transactionTimeoutMsMax
             options.coordinators.sessionTimeoutMsMax = configuration.kafka.sessionTimeoutMsMax
             options.coordinators.retentionMs = configuration.kafka.offsetRetentionMs

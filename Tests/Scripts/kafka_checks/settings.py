@@ -34,7 +34,7 @@ def settings(part: Part) -> None:
         for rule in (every_setting, deletions, times, keyless):
             part.step(rule, wire)
     flags = ["--topic-batch-bytes", 2000, "--transaction-timeout-max", HOUR_MS, "--group-session-max", HOUR_MS,
-             "--group-retention", 2 * HOUR_MS, "--rack", "north"]
+             "--group-retention", 2 * HOUR_MS, "--topic-retention", 3 * HOUR_MS, "--rack", "north"]
     with part.cluster(1, flags, tls="off") as cluster, Wire(cluster.nodes[0]) as wire:
         part.step(raised_limits, wire)
     if part.is_full:
@@ -68,7 +68,7 @@ def deletions(part: Part, wire: Wire) -> None:
     configs = wire.must(but(messages.describe_settings("mirrored"), include_synonyms=True)).results[0].configs
     found = [(each.name, each.value) for config in configs if config.name == "retention.ms" for each in config.synonyms]
     part.check("the change beside it is made, and the default is its synonym",
-               found == [("retention.ms", "5000"), ("log.retention.ms", "604800000")], found)
+               found == [("retention.ms", "5000"), ("log.retention.ms", "-1")], found)
     identity = wire.must(messages.metadata(["mirrored"])).topics[0].topic_id
     found = wire.must(messages.delete_topic("mirrored")).responses[0].topic_id
     part.check("DeleteTopics names the id", found == identity, found)
@@ -111,8 +111,12 @@ def raised_limits(part: Part, wire: Wire) -> None:
     found = described(wire, Message("DescribeConfigs", {"resources": [
         {"resource_type": BROKER_RESOURCE, "resource_name": "1", "configuration_keys": None}]}))
     wanted = {"message.max.bytes": "2000", "transaction.max.timeout.ms": str(HOUR_MS), "broker.rack": "north",
-              "group.max.session.timeout.ms": str(HOUR_MS), "offsets.retention.minutes": "120"}
+              "group.max.session.timeout.ms": str(HOUR_MS), "offsets.retention.minutes": "120",
+              "log.retention.ms": str(3 * HOUR_MS)}
     part.check("the broker describes them", wanted.items() <= found.items(), found)
+    wire.must(messages.create_topic("lasting", settings={"retention.ms": "-1"}))
+    found = [described(wire, messages.describe_settings(topic))["retention.ms"] for topic in ("small", "lasting")]
+    part.check("a new topic gets the node's retention unless it has its own", found == [str(3 * HOUR_MS), "-1"], found)
     for message in (messages.metadata([]), messages.describe_cluster()):
         part.check(f"{message.api} names the rack", wire.must(message).brokers[0].rack == "north")
 

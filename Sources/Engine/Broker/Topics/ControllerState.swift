@@ -50,7 +50,7 @@ public struct ControllerState: Hashable, Sendable {
         self.racks = racks
         self.access = access
         for topic in topics {
-            self.topics[topic.id] = topic
+            self.topics[topic.id] = topic.at(level: featureLevel)
             ids[topic.name] = topic.id
         }
     }
@@ -88,8 +88,7 @@ public struct ControllerState: Hashable, Sendable {
         let error: RequestError?
         switch command {
         case .featureLevel(let level):
-            featureLevel = max(featureLevel, level)
-            change.featureLevel = level
+            raise(to: level, &change)
             error = nil
         case .createTopic(let name, let partitions):
             // The proposer may run another version, so check again that the name is a valid file name.
@@ -108,6 +107,17 @@ public struct ControllerState: Hashable, Sendable {
         }
         assert(change.topics.allSatisfy { record(named: $0.name) == $0 }, "a change tells of topics as they are now")
         return (error.map { .failure($0) } ?? .success(index), change)
+    }
+
+    private mutating func raise(to level: UInt32, _ change: inout Change) {
+        featureLevel = max(featureLevel, level)
+        change.featureLevel = level
+        for topic in records {
+            let raised = topic.at(level: featureLevel)
+            guard raised != topic else { continue }
+            topics[topic.id] = raised
+            change.topics.append(raised)
+        }
     }
 
     // MARK: users
@@ -188,7 +198,8 @@ public struct ControllerState: Hashable, Sendable {
         if ids[name] != nil { return .invalid(.topicExists, "topic \(name) exists already") }
         var topic = TopicRecord(
             id: index, name: name, replicationFactor: factor, settings: settings, partitions: [],
-            hasNumberedFiles: featureLevel >= FeatureLevel.topicPlacement)
+            hasNumberedFiles: featureLevel >= FeatureLevel.topicPlacement
+        ).at(level: featureLevel)
         add(partitions, on: given, to: &topic, at: index)
         topics[index] = topic
         ids[name] = index

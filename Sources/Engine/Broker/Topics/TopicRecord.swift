@@ -18,6 +18,8 @@ public struct TopicRecord: Hashable, Sendable {
     /// Whether file names include the group number, so that a recreated topic never finds its predecessor's files.
     /// False for topics from before feature level 2.
     public let hasNumberedFiles: Bool
+    /// Whether a missing `retention.ms` means a week. This follows from the feature level, and is not stored.
+    var defaultsToAWeek: Bool = false
 
     /// The internal topic whose partitions coordinate consumer groups.
     public static let consumerGroups = "__consumer_groups"
@@ -29,13 +31,20 @@ public struct TopicRecord: Hashable, Sendable {
     /// Every member holds every partition.
     public var isEverywhere: Bool { replicationFactor == 0 }
 
-    /// The settings that apply. Before feature level 2 there was no retention, so a topic from that time keeps its
-    /// records until it is given `retention.ms`. This is not stored: older members must hold the same state.
+    /// The settings that apply. A missing `retention.ms` has meant no limit before feature level 2, and a week from
+    /// there to level 9. This is not stored: older members must hold the same state.
     var settingsInForce: TopicSettings {
-        guard !hasNumberedFiles, settings[.retentionMilliseconds] == nil else { return settings }
-        var unbounded = settings
-        unbounded.apply(.init(.retentionMilliseconds, TopicSettings.unlimited))
-        return unbounded
+        guard !hasNumberedFiles || defaultsToAWeek, settings[.retentionMilliseconds] == nil else { return settings }
+        let age = defaultsToAWeek ? TopicSettings.retentionMillisecondsDefault : TopicSettings.unlimited
+        return settings.applying([.init(.retentionMilliseconds, age)])
+    }
+
+    /// This topic in a cluster of a feature level. When the default of a week ends, the topic keeps it as a setting.
+    func at(level: UInt32) -> TopicRecord {
+        var topic = self
+        topic.defaultsToAWeek = level < FeatureLevel.lastingRecords && hasNumberedFiles && !isInternal
+        if defaultsToAWeek, !topic.defaultsToAWeek { topic.settings = settingsInForce }
+        return topic
     }
 
     /// Returns a partition's Raft group; nil if there is no such partition.

@@ -141,9 +141,7 @@ extension TopicSettings.Key {
 
     private func makeDefinition(most: UInt64, mostInt: UInt64) -> Definition {
         switch self {
-        case .retentionMilliseconds:
-            Definition(
-                name: "retention.ms", form: .limit(least: 0), fallback: "\(TopicSettings.retentionMillisecondsDefault)")
+        case .retentionMilliseconds: Definition(name: "retention.ms", form: .limit(least: 0), fallback: "-1")
         case .retentionBytes: Definition(name: "retention.bytes", form: .limit(least: 0), fallback: "-1")
         case .segmentBytes: .number("segment.bytes", 14...mostInt, UInt64(SegmentedLog.Options().segmentBytes))
         case .maxMessageBytes: .number("max.message.bytes", 0...mostInt, UInt64(BrokerLimits.batchBytesMax))

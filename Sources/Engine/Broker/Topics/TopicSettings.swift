@@ -22,7 +22,7 @@ public struct TopicSettings: Hashable, Sendable {
     /// The stored value for -1. It and all larger ones mean "no limit".
     static let unlimited: UInt64 = 1 << 62
     static let deleteRetentionMillisecondsDefault: UInt64 = 24 * 3600 * 1000
-    /// Records are kept for a week unless a topic says otherwise.
+    /// The `retention.ms` of a topic that set none before feature level 10: a week. Later topics have no limit.
     public static let retentionMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
     /// A segment that is not full is closed after a week, so that retention also works for quiet topics.
     public static let segmentMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
@@ -44,7 +44,7 @@ public struct TopicSettings: Hashable, Sendable {
 
     /// How old the newest record of a segment may get, in milliseconds; nil: any age.
     public var retentionMilliseconds: UInt64? {
-        let value = values[.retentionMilliseconds] ?? Self.retentionMillisecondsDefault
+        let value = values[.retentionMilliseconds] ?? Self.unlimited
         return value >= Self.unlimited || keepsAll ? nil : value
     }
     /// The bytes that a partition keeps at least when old segments are removed for size; nil: no limit.

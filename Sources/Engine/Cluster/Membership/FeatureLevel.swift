@@ -55,6 +55,10 @@ public enum FeatureLevel {
     /// All settings of Kafka's topics with their whole ranges (keys from 28 on), and batches of more than 8 MiB.
     package static let kafkaSettings: UInt32 = 8
 
+    /// Topics without `retention.ms` have no limit of age. The command that reaches this level gives the existing ones
+    /// the seven days that they had.
+    package static let lastingRecords: UInt32 = 10
+
     /// Commands of coordinators with their leader's settings in front (tag 12). These evict idle groups and ids.
     package static let coordinatorSettings: UInt32 = 8
 

@@ -106,11 +106,13 @@ enum ConfigHandlers {
     private static func defaults(_ context: KafkaContext) -> [String: Config] {
         let factor = min(Int(BrokerLimits.replicationFactorDefault), context.brokers.all.count)
         let settings = TopicSettings().withDefault(batchBytes: context.services.settings.batchBytes)
+            .applying([.init(.retentionMilliseconds, context.services.settings.topicRetentionMs)])
         var defaults: [String: Config] = [:]
         for config in TopicConfigs.described(settings, replicas: factor) {
             guard let name = namesOfDefaults[config.name] else { continue }
             defaults[config.name] = config
             defaults[config.name]?.name = name
+            if !config.isDefault { defaults[config.name]?.source = TopicConfigs.Source.brokerFile.rawValue }
         }
         return defaults
     }

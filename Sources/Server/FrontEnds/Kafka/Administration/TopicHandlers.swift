@@ -68,7 +68,8 @@ enum TopicHandlers {
         (answer.partitions, answer.replicationFactor) = (Int32(clamping: topic.partitions), replicaCount)
         let factor = topic.replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : topic.replicationFactor
         let replicas = min(Int(factor), services.members().count)
-        answer.configs = TopicConfigs.described(topic.initialSettings, replicas: replicas).map { described in
+        let initial = topic.withRetention(orElse: services.settings.topicRetentionMs).initialSettings
+        answer.configs = TopicConfigs.described(initial, replicas: replicas).map { described in
             var config = CreateTopicsResponse.Config()
             (config.name, config.value, config.source) = (described.name, described.value, described.source)
             return config
