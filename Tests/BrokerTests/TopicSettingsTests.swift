@@ -80,6 +80,16 @@ import Testing
         #expect(TopicSettings.Change.olderForm(of: given, level: 7) == [older])
     }
 
+    @Test func theWeakFormOfAcksOneIsAskedForAndWaitsForLevel10() throws {
+        let weak = try settings(["kafka.acks.one": "leader"])
+        #expect(weak.kafkaAcksOne == .leader && TopicSettings().kafkaAcksOne == .quorum)
+        #expect(TopicCommand.createAssigned(name: "t", replicas: [], settings: weak).requiredLevel == 10)
+        #expect(TopicSettings.Change.olderForm(of: weak.changes, level: 8) == nil)
+        // Kafka's AlterConfigs resets every setting that it does not name.
+        let given = try settings(["segment.bytes": "100", "preallocate": "true"]).changes
+        #expect(TopicSettings.Change.olderForm(of: given + [.init(.kafkaAcksOne, nil)], level: 8) == given)
+    }
+
     @Test func everyDefaultIsAValue() throws {
         for key in TopicSettings.Key.allCases {
             let text = TopicSettings().text(of: key, replicas: 3)

@@ -204,6 +204,14 @@ extension RunRecord {
         #expect(!plan.askedDurability.label(promised: "quorum-fsync", nodes: 3).hasSuffix("fsync"))
     }
 
+    @Test(arguments: [("quorum", "quorum-fsync"), ("", "quorum-fsync"), ("leader", "leader-only")])
+    func theTopicLabelsKafkasAcksOne(setting: String, label: String) {
+        var (plan, workload) = (SuitePlan(.run, seed: 1, command: []), WorkloadPlan(workload: .produce, acks: .leader))
+        (workload.wireProtocol, workload.settings) = (.kafka, setting.isEmpty ? [:] : ["kafka.acks.one": setting])
+        plan.workload = workload
+        #expect(plan.askedDurability.label(promised: "quorum-fsync", nodes: 3) == label)
+    }
+
     // MARK: measuring again
 
     @Test func aDisturbedWindowIsReplacedAndTold() throws {

@@ -264,6 +264,9 @@ package protocol ProducerService: Sendable {
     /// Whether the topic stores batches in a codec of its own, so that producing may take too long for an event loop.
     func recompresses(topic: String) -> Bool
 
+    /// What Kafka's `acks=1` waits for in a topic; a majority if this node does not know the topic.
+    func kafkaAcksOne(topic: String) -> Acks
+
     /// Appends one record batch as ``BrokerService`` does.
     /// - Parameter client: tells senders apart. A small batch may overtake the large batches of other senders.
     func produce(

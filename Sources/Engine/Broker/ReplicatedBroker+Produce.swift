@@ -207,6 +207,8 @@ extension ReplicatedBroker {
 
 extension ReplicatedBroker: ProducerService {
     package func recompresses(topic: String) -> Bool { topics.hasCodec(topic) }
+
+    package func kafkaAcksOne(topic: String) -> Acks { topics.record(topic)?.settings.kafkaAcksOne ?? .quorum }
 }
 
 extension BrokerLimits {

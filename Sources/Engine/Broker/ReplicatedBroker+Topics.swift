@@ -52,8 +52,8 @@ extension ReplicatedBroker {
     }
 
     private func olderForm(of changes: [TopicSettings.Change]) -> [TopicSettings.Change]? {
-        let level = inbox.allows(FeatureLevel.compaction) ? FeatureLevel.compaction : FeatureLevel.topicFlush
-        return TopicSettings.Change.olderForm(of: changes, level: level)
+        let level = [FeatureLevel.kafkaSettings, FeatureLevel.compaction].first(where: inbox.allows)
+        return TopicSettings.Change.olderForm(of: changes, level: level ?? FeatureLevel.topicFlush)
     }
 
     private func ifAllowed(_ command: ControllerCommand) -> [UInt8]? {

@@ -56,7 +56,8 @@ extension TopicsCommand {
                     Old records: cleanup.policy (delete, compact or compact,delete), retention.ms, retention.bytes. \
                     Compaction: delete.retention.ms, min.compaction.lag.ms, max.compaction.lag.ms, \
                     min.cleanable.dirty.ratio. Storage: segment.bytes, segment.ms, max.message.bytes, flush, \
-                    compression.type, message.timestamp.type, min.insync.replicas. Docs/Use/Topics.md has all settings.
+                    compression.type, message.timestamp.type, min.insync.replicas, kafka.acks.one. \
+                    Docs/Use/Topics.md has all settings.
                     """))
         var set: [String] = []
 

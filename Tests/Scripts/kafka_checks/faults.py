@@ -77,8 +77,8 @@ def run(part: Part, stage: Stage, settings: Settings, disturb: Callable[[Part, S
     flows = [Flow(client, settings.but(is_idempotent=True, codec=codec, assignor=list(client.assignors)[-1]),
                   f"once-{client}", stop) for client, codec in zip(CLIENTS, CODECS, strict=True)]
     if part.is_full:
-        # aiokafka's default is acks=1, which may lose records when a leader dies. The others default to all.
-        flows += [Flow(client, settings.but(acks=-1), f"default-{client}", stop) for client in CLIENTS]
+        # aiokafka's default is acks=1. The others default to all.
+        flows += [Flow(client, settings, f"default-{client}", stop) for client in CLIENTS]
     for flow in flows:
         stage.add_topic(flow.topic, PARTITIONS)
     with contextlib.ExitStack() as stack:

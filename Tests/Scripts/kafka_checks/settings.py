@@ -1,4 +1,6 @@
 """All settings of Kafka 4's topics, and the limits that its operators raise."""
+import os
+import signal
 import time
 
 from harness import Part
@@ -8,7 +10,7 @@ from .coordination import BROKER_RESOURCE, INVALID_SESSION_TIMEOUT, but, expect
 from .stage import Stage
 from .transactions import INVALID_TIMEOUT
 from .versions import first_partition
-from .wire import Message, Wire
+from .wire import Message, Wire, codes
 
 TOO_LARGE, INVALID_TIMESTAMP, INVALID_RECORD = 10, 32, 87
 DELETE: int = 1
@@ -37,8 +39,9 @@ def settings(part: Part) -> None:
              "--group-retention", 2 * HOUR_MS, "--topic-retention", 3 * HOUR_MS, "--rack", "north"]
     with part.cluster(1, flags, tls="off") as cluster, Wire(cluster.nodes[0]) as wire:
         part.step(raised_limits, wire)
-    if part.is_full:
-        with part.cluster(3, tls="off") as cluster:
+    with part.cluster(3, tls="off") as cluster:
+        part.step(acks_one, Stage(cluster))
+        if part.is_full:
             part.step(large_batch, Stage(cluster))
 
 
@@ -99,15 +102,15 @@ def keyless(part: Part, wire: Wire) -> None:
 
 def raised_limits(part: Part, wire: Wire) -> None:
     large = messages.batch(bytes(3000))
-    for topic, own, codes in (("small", {}, [TOO_LARGE]), ("large", {"max.message.bytes": "4000"}, [])):
+    for topic, own, errors in (("small", {}, [TOO_LARGE]), ("large", {"max.message.bytes": "4000"}, [])):
         wire.must(messages.create_topic(topic, settings=own))
-        expect(part, f"the node's batch size and {own}", wire.settle(messages.produce(topic, large)), *codes)
-    for extra, codes in ((0, []), (1, [INVALID_TIMEOUT])):
+        expect(part, f"the node's batch size and {own}", wire.settle(messages.produce(topic, large)), *errors)
+    for extra, errors in ((0, []), (1, [INVALID_TIMEOUT])):
         expect(part, f"a transaction of an hour and {extra} ms",
-               wire.settle(messages.init_producer("long", transaction_timeout_ms=HOUR_MS + extra)), *codes)
-    for extra, codes in ((0, []), (1, [INVALID_SESSION_TIMEOUT])):
+               wire.settle(messages.init_producer("long", transaction_timeout_ms=HOUR_MS + extra)), *errors)
+    for extra, errors in ((0, []), (1, [INVALID_SESSION_TIMEOUT])):
         join = but(messages.join(f"long{extra}", "small"), session_timeout_ms=HOUR_MS + extra)
-        expect(part, f"a session of an hour and {extra} ms", wire.settle(join, 3), *codes)
+        expect(part, f"a session of an hour and {extra} ms", wire.settle(join, 3), *errors)
     found = described(wire, Message("DescribeConfigs", {"resources": [
         {"resource_type": BROKER_RESOURCE, "resource_name": "1", "configuration_keys": None}]}))
     wanted = {"message.max.bytes": "2000", "transaction.max.timeout.ms": str(HOUR_MS), "broker.rack": "north",
@@ -119,6 +122,28 @@ def raised_limits(part: Part, wire: Wire) -> None:
     part.check("a new topic gets the node's retention unless it has its own", found == [str(3 * HOUR_MS), "-1"], found)
     for message in (messages.metadata([]), messages.describe_cluster()):
         part.check(f"{message.api} names the rack", wire.must(message).brokers[0].rack == "north")
+
+
+def acks_one(part: Part, stage: Stage) -> None:
+    """A leader whose followers are frozen has not yet noticed that it is alone."""
+    for topic, own in (("safe", {}), ("weak", {"kafka.acks.one": "leader"})):
+        with Wire(stage.node) as wire:
+            wire.must(messages.create_topic(topic, settings=own))
+        message = messages.produce(topic, messages.batch(b"a"), acks=1)
+        leader, _ = stage.persist(message)
+        others = [node for node in stage.cluster.nodes if node is not leader]
+        with Wire(leader) as wire:
+            wire.must(message)
+            for node in others:
+                node.process.send_signal(signal.SIGSTOP)
+            try:
+                for node in others:
+                    os.waitid(os.P_PID, node.process.pid, os.WSTOPPED | os.WNOWAIT)
+                found = codes(wire.ask(but(message, timeout_ms=500)))
+            finally:
+                for node in others:
+                    node.process.send_signal(signal.SIGCONT)
+        part.check(f"acks=1 without a majority, with {own}", bool(found) != bool(own), found)
 
 
 def large_batch(part: Part, stage: Stage) -> None:

@@ -113,7 +113,9 @@ public enum TopicCommand: Hashable, Sendable {
         case .rack: FeatureLevel.racks
         case .create(_, _, _, let settings): settings.changes.map(\.requiredLevel).max() ?? FeatureLevel.topicPlacement
         case .change(_, _, let changes): changes.map(\.requiredLevel).max() ?? FeatureLevel.topicPlacement
-        case .createAssigned, .addAssigned, .reassign: FeatureLevel.assignments
+        case .createAssigned(_, _, let settings):
+            settings.changes.map(\.requiredLevel).reduce(FeatureLevel.assignments, max)
+        case .addAssigned, .reassign: FeatureLevel.assignments
         default: FeatureLevel.topicPlacement
         }
     }

@@ -81,6 +81,8 @@ extension TopicSettings {
         case followerThrottledReplicas = 36
         /// `message.format.version`: accepted, and not stored.
         case messageFormatVersion = 37
+        /// `kafka.acks.one`: what Kafka's `acks=1` waits for. This and all later settings need feature level 10.
+        case kafkaAcksOne = 38
 
         /// The setting's name, such as `retention.ms`.
         public var name: String { definition.name }
@@ -194,6 +196,7 @@ extension TopicSettings.Key {
         case .followerThrottledReplicas:
             Definition(name: "follower.replication.throttled.replicas", form: .dropped, fallback: "")
         case .messageFormatVersion: Definition(name: "message.format.version", form: .dropped, fallback: "3.0-IV1")
+        case .kafkaAcksOne: .words("kafka.acks.one", ["quorum", "leader"], "give quorum or leader")
         }
     }
 
@@ -203,7 +206,7 @@ extension TopicSettings.Key {
 
     /// Whether the setting changes what Strata does.
     var hasEffect: Bool {
-        rawValue < Self.uncleanLeaderElection.rawValue
+        rawValue < Self.uncleanLeaderElection.rawValue || rawValue >= Self.kafkaAcksOne.rawValue
             || (Self.timestampDifferenceMax.rawValue...Self.timestampAfterMax.rawValue).contains(rawValue)
     }
 

@@ -93,6 +93,8 @@ public struct TopicSettings: Hashable, Sendable {
     /// The text of `cleanup.policy`.
     package var cleanupPolicy: String { Key.cleanupPolicy.text(values[.cleanupPolicy] ?? 0) }
     var usesAppendTime: Bool { values[.timestampType] == 1 }
+    /// What Kafka's `acks=1` waits for. Several clients send it by default, so it is a majority unless the topic says.
+    var kafkaAcksOne: Acks { values[.kafkaAcksOne] == 1 ? .leader : .quorum }
     /// The codec in which batches are stored; nil for that of their producer.
     var codec: RecordCodec? { values[.compressionType].flatMap { RecordCodec(rawValue: Int($0) - 1) } }
 
@@ -180,6 +182,7 @@ public struct TopicSettings: Hashable, Sendable {
 
         /// The feature level from which all members can read the change.
         var requiredLevel: UInt32 {
+            if key.rawValue >= Key.kafkaAcksOne.rawValue { return FeatureLevel.ownTopicSettings }
             guard let older = key.olderRange, value.map(older.contains) ?? true else {
                 return FeatureLevel.kafkaSettings
             }
@@ -194,7 +197,9 @@ public struct TopicSettings: Hashable, Sendable {
             var older: [Change] = []
             for var change in changes {
                 let key = change.key
-                if key == .segmentBytes { change.value = change.value.map(TopicSettings.segmentBytesInForce.nearest) }
+                if level < FeatureLevel.kafkaSettings, key == .segmentBytes {
+                    change.value = change.value.map(TopicSettings.segmentBytesInForce.nearest)
+                }
                 if level < FeatureLevel.compaction, key.rawValue <= Key.flush.rawValue {
                     change.value = change.value.map { min($0, TopicSettings.unlimited) }
                 }

@@ -59,6 +59,9 @@ public enum FeatureLevel {
     /// the seven days that they had.
     package static let lastingRecords: UInt32 = 10
 
+    /// Settings of topics that Kafka does not have (keys from 38 on).
+    package static let ownTopicSettings: UInt32 = 10
+
     /// Commands of coordinators with their leader's settings in front (tag 12). These evict idle groups and ids.
     package static let coordinatorSettings: UInt32 = 8
 

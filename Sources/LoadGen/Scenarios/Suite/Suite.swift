@@ -158,7 +158,9 @@ package final class Suite {
     }
 
     private func label(promised: String) {
-        let durability = plan.askedDurability.label(promised: promised, nodes: report.nodes)
+        var asked = plan.askedDurability
+        if target.foreign != nil { asked.isKafkaToStrata = false }
+        let durability = asked.label(promised: promised, nodes: report.nodes)
         record.identify(started: started) { $0.durability = durability }
     }
 

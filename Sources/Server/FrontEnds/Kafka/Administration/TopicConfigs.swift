@@ -27,7 +27,7 @@ enum TopicConfigs {
     private static func type(of key: TopicSettings.Key) -> ValueType {
         switch key {
         case .cleanupPolicy, .leaderThrottledReplicas, .followerThrottledReplicas: .list
-        case .flush, .timestampType, .compressionType, .messageFormatVersion: .string
+        case .flush, .timestampType, .compressionType, .messageFormatVersion, .kafkaAcksOne: .string
         case .uncleanLeaderElection, .preallocate, .remoteStorage, .downConversion, .remoteCopyDisabled,
             .remoteDeleteOnDisable:
             .boolean

@@ -29,7 +29,8 @@ enum ProduceHandler {
         let general = refusal(of: request, isTransactional: isTransactional, context)
         // A transactional batch always waits for a majority. If it were lost after its answer, the transaction would
         // commit without it.
-        let acks = isTransactional || request.acks < 0 ? Acks.quorum : request.acks == 1 ? Acks.leader : Acks.none
+        let acks = isTransactional || request.acks != 0 ? Acks.quorum : Acks.none
+        let isAcksOne = request.acks == 1 && !isTransactional
         for topic in request.topics.indices where !isEmpty {
             let name = request.topics[topic].name
             let admitted =
@@ -45,7 +46,7 @@ enum ProduceHandler {
                 }
                 let batch = BatchRequest(
                     partition.records, to: name, UInt32(clamping: partition.index), acks: acks,
-                    milliseconds: UInt32(clamping: request.timeoutMs))
+                    isKafkaAcksOne: isAcksOne, milliseconds: UInt32(clamping: request.timeoutMs))
                 let engine =
                     skipped?[topic]?[position].map { .failure($0) }
                     ?? admitted.mapError { RequestError.unavailable($0.message) }

@@ -15,12 +15,19 @@ package struct BatchRequest: Sendable {
     package let topic: String
     package let partition: UInt32
     fileprivate let acks: Acks
+    fileprivate let isKafkaAcksOne: Bool
     fileprivate let milliseconds: Int64
     /// Counts a large batch while it waits for a task.
     fileprivate var grant: MemoryGrant?
 
-    /// - Parameter milliseconds: the client's time limit; 0 for the server's.
-    package init(_ bytes: [UInt8], to topic: String, _ partition: UInt32, acks: Acks, milliseconds: UInt32) {
+    /// - Parameters:
+    ///   - isKafkaAcksOne: whether the topic's `kafka.acks.one` takes the place of `acks`.
+    ///   - milliseconds: the client's time limit; 0 for the server's.
+    package init(
+        _ bytes: [UInt8], to topic: String, _ partition: UInt32, acks: Acks, isKafkaAcksOne: Bool = false,
+        milliseconds: UInt32
+    ) {
+        self.isKafkaAcksOne = isKafkaAcksOne
         (self.bytes, self.topic, self.partition, self.acks) = (bytes, topic, partition, acks)
         self.milliseconds =
             milliseconds == 0
@@ -207,8 +214,9 @@ package final class ProduceRequests: @unchecked Sendable {
             self.post(Outcome(number: number, result: $0, time: isTimed ? MonotonicClock.now() : nil))
         }
         if let broker = service.producers.current ?? nil {
+            let acks = batch.isKafkaAcksOne ? broker.kafkaAcksOne(topic: batch.topic) : batch.acks
             return broker.produce(
-                topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: batch.acks,
+                topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: acks,
                 waitMilliseconds: UInt32(wait), from: UInt64(UInt(bitPattern: ObjectIdentifier(self))),
                 completion: completion)
         }
