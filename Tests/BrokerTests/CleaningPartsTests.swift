@@ -114,6 +114,27 @@ import Testing
         #expect(try plan(end: 20) == .init(end: 10))
     }
 
+    @Test(arguments: [(0, false, nil), (4, false, 4), (0, true, 10)] as [(UInt64, Bool, UInt64?)])
+    mutating func theNewestSegmentStaysUnlessTheDiskIsTight(spared: UInt64, isTight: Bool, end: UInt64?) {
+        let input = RoundPlanner.Input(
+            manifest: manifest, dirty: 0..<10, leftoverBytes: 0, isDiskTight: isTight, time: Self.now, spared: spared)
+        planner.skip(end: 10)
+        let round = planner.plan(input, TopicSettings(), bytes: { $0 << 20 }, visit: { _, _ in })
+        #expect(round?.goal.end == end)
+    }
+
+    @Test func aSegmentIsSparedUntilItIsOld() {
+        let (now, day) = (Self.now, Int64(86_400_000))
+        let fresh = ActiveSegment(firstOffset: 0, seen: now, firstTime: now)
+        let copied = ActiveSegment(firstOffset: 0, seen: now, firstTime: now - 30 * day)
+        #expect([7, 8].map { fresh.isSpared(by: TopicSettings(), at: now + $0 * day) } == [true, false])
+        #expect([day - 1, day].map { copied.isSpared(by: TopicSettings(), at: now + $0) } == [true, false])
+        for key in [TopicSettings.Key.segmentMilliseconds, .maxCompactionLagMilliseconds] {
+            let settings = TopicSettings().applying([.init(key, 1000)])
+            #expect([1000, 1001].map { fresh.isSpared(by: settings, at: now + $0) } == [true, false])
+        }
+    }
+
     @Test mutating func theRatioOrTheLagMakesARoundDue() throws {
         finish(end: 10, mebibytes: 10)
         #expect(try plan(end: 15) == nil)

@@ -69,7 +69,7 @@ private struct Partition {
     @Test func theWorkloadHasKeysTombstonesAndItsPolicy() throws {
         let usual = try #require(try plan(["run", "compact"]).workload)
         #expect(usual.shape.keys == 100_000 && usual.shape.tombstonePercent == 5)
-        #expect(usual.settings == ["cleanup.policy": "compact"])
+        #expect(usual.settings == ["cleanup.policy": "compact", "segment.ms": "1"])
         let suite = try plan([
             "run", "compact", "--record-keys", "1k", "--tombstones", "20%", "--topic-setting",
             "cleanup.policy=delete,compact",

@@ -124,7 +124,7 @@ import Testing
 
         for node in cluster.nodes.dropFirst() { try upgrade(node) }
         try eventually("the level has risen") { try settledLevel(first) >= 7 }
-        try succeed(new, "topics alter state --set cleanup.policy=compact", at: first)
+        try succeed(new, "topics alter state --set cleanup.policy=compact --set segment.ms=1", at: first)
         for node in cluster.nodes {
             try eventually("\(node.name) has cleaned the topic") {
                 try node.metric(#"strata_compaction_base_bytes{topic="state"}"#) > 0

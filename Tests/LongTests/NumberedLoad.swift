@@ -67,7 +67,8 @@ final class NumberedLoad: Sendable {
         struct Abort: Error {}
         let number = commits.load(ordering: .relaxed)
         if number == 0 {
-            try await client.createTopic(Self.ledger, partitions: 1, settings: ["cleanup.policy": "compact"])
+            let settings = ["cleanup.policy": "compact", "segment.ms": "1"]
+            try await client.createTopic(Self.ledger, partitions: 1, settings: settings)
         }
         let producer = try await client.transactionalProducer(id: "teller")
         await #expect(throws: Abort.self) {

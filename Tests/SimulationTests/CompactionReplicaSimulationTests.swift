@@ -199,7 +199,8 @@ import Testing
 
     /// It drops the records in front of the leader's round, so that round never reaches it.
     @Test func aFollowerWithAFullDiskCleansByItself() throws {
-        let run = try CompactionRun(seed: 53, limits: LogCleaner.Limits(), ["cleanup.policy": "delete"])
+        let plain = ["cleanup.policy": "delete", "segment.ms": ""]
+        let run = try CompactionRun(seed: 53, limits: LogCleaner.Limits(), plain)
         let full = try run.follower()
         full.fileSystem.capacityBytes = 2_000_000
         for count in 0..<600 {
@@ -209,7 +210,7 @@ import Testing
         try #require(run.partition(on: full)?.highWatermark ?? .max < run.oracle.end)
         // Otherwise the leader would trim its log, and send a snapshot.
         for node in run.nodes { node.holdsCleaner = node !== full }
-        try run.change(["cleanup.policy": "compact"])
+        try run.change(["cleanup.policy": "compact", "segment.ms": "1"])
         try run.wait("the follower to catch up") { run.partition(on: full)?.highWatermark == run.oracle.end }
         #expect(try run.cleanAndCheck().count == 3)
     }

@@ -26,6 +26,15 @@ import Testing
         #expect(try run.cleanAndCheck().map(\.offset) == [1, 3])
     }
 
+    @Test func theNewestSegmentIsSparedForAWeek() throws {
+        let run = try CompactionRun(seed: 68, size: 1, ["segment.ms": ""])
+        for _ in 0..<3 { try run.write([run.update("key")]) }
+        for _ in 0..<2 { run.skip(3 * 24 * Self.hour) }
+        #expect(try run.read().count == 3)
+        run.skip(2 * 24 * Self.hour)
+        #expect(try run.cleanAndCheck().map(\.offset) == [2])
+    }
+
     @Test func aFewNewRecordsWaitForTheGreatestLag() throws {
         let settings = ["min.cleanable.dirty.ratio": "0.9", "max.compaction.lag.ms": "\(Self.hour)"]
         let run = try CompactionRun(seed: 61, size: 1, settings)

@@ -168,6 +168,8 @@ import Testing
         let offset = try #require(lost.first)
         #expect(lost.count == 1 && lines.contains("LOST: the records at offsets \(offset) to \(offset) of t-0"))
         guard policy == "compact" else { return }
+        let changes = try CompactionRun.changes(["segment.ms": "1"])
+        try run.cluster.ask { $0.broker.changeTopic("t", replicationFactor: 0, settings: changes, completion: $1) }
         run.cluster.skippedMilliseconds += 3_600_000
         run.pass(seconds: 60)
         #expect(try run.offsets().count < 15, "the cleaner stops at the gap")

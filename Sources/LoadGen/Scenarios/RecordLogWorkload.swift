@@ -89,11 +89,12 @@ final class RecordLogWorkload: Sendable {
         isStopped.store(true, ordering: .relaxed)
     }
 
-    /// The low ratio makes a round of cleaning due whenever a leader checks.
+    /// The low ratio and age make a round of cleaning due whenever a leader checks.
     private var settings: [String: String] {
         guard let retention = deleteRetentionMilliseconds else { return [:] }
         return [
             "cleanup.policy": "compact", "delete.retention.ms": "\(retention)", "min.cleanable.dirty.ratio": "0.01",
+            "segment.ms": "1",
         ]
     }
 

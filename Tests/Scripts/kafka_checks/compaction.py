@@ -25,7 +25,7 @@ from .wire import Wire, codes
 
 INVALID_CONFIG, OUT_OF_ORDER_SEQUENCE = 40, 45
 LOG_APPEND_TIME: int = 1
-PROTECTED: dict[str, str] = {"cleanup.policy": "compact", "min.compaction.lag.ms": "3600000"}
+PROTECTED: dict[str, str] = {"cleanup.policy": "compact", "min.compaction.lag.ms": "3600000", "segment.ms": "1"}
 EXPIRING: dict[str, str] = {"delete.retention.ms": "100"}
 # What the topics have beside PROTECTED.
 TOPICS: dict[str, dict[str, str]] = {

@@ -60,7 +60,7 @@ final class CompactionRun {
 
     func createTopic(_ settings: [String: String] = [:]) throws {
         let eager = [
-            "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0",
+            "cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "segment.ms": "1",
             "delete.retention.ms": "\(CompactionOracle.retention)",
         ]
         let topic = NewTopic(

@@ -51,7 +51,8 @@ final class TransactionRun {
     func createTopics(replicas: UInt32 = 0) throws {
         try createTopic(Self.left.topic, partitions: 2, replicas: replicas)
         try createTopic(
-            Self.table.topic, replicas: replicas, ["cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0"])
+            Self.table.topic, replicas: replicas,
+            ["cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "segment.ms": "1"])
     }
 
     /// The first request for a group creates the coordinators.

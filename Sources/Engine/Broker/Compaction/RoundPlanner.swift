@@ -17,6 +17,8 @@ struct RoundPlanner {
         let isDiskTight: Bool
         /// Milliseconds since 1970.
         let time: Int64
+        /// The records from this offset on are the newest, and stay unless the disk is tight; nil if there are none.
+        var spared: UInt64?
     }
 
     /// A round that frees fewer bytes is a small round.
@@ -48,8 +50,9 @@ struct RoundPlanner {
     ) -> CleaningRound? {
         let (finished, first) = (input.manifest.finished, input.dirty.lowerBound)
         let settled = min(exchange(&lastEnd, with: input.dirty.upperBound), input.dirty.upperBound)
+        let limit = input.isDiskTight ? settled : min(settled, input.spared ?? .max)
         let end = ripeEnd(
-            of: first..<max(first, settled), input, lag: settings[.minCompactionLagMilliseconds] ?? 0, visit)
+            of: first..<max(first, limit), input, lag: settings[.minCompactionLagMilliseconds] ?? 0, visit)
         let retention = settings[.deleteRetentionMilliseconds] ?? TopicSettings.deleteRetentionMillisecondsDefault
         // Kafka never removes a partition's last record. Faust waits for it, and kafka-go loops without it.
         let mayGo = input.dirty.upperBound - min(input.dirty.upperBound, 1)

@@ -21,8 +21,8 @@ public final class Retention: Sendable {
     private struct KnownTimes {
         var ages = SegmentAges()
         var planner: RoundPlanner = RoundPlanner()
-        /// The time of the first batch of the active segment, which begins at this offset.
-        var active: (firstOffset: UInt64, time: Int64)?
+        /// Nil while the active segment has no records.
+        var active: ActiveSegment?
     }
     private struct State {
         var nextCheck: UInt64 = 0
@@ -76,6 +76,7 @@ public final class Retention: Sendable {
             var times = known[partition.group] ?? KnownTimes()
             let segments = partition.log.extents
             times.ages.begin(segments, now: now, time: time)
+            times.active = Self.active(among: segments, of: partition, known: times.active, topic.settings, time: time)
             // A new leader learns first what is committed.
             let status = statuses.status(of: partition.group)
             let leads = status?.role == .leader && partition.appliedTerm == status?.term
@@ -86,11 +87,11 @@ public final class Retention: Sendable {
             }
             // A round stores its time, and removes records and tombstones by it.
             if topic.settings.compacts, isAgreed {
-                clean(partition, leads: leads, topic.settings, &times.planner, time: time)
+                clean(partition, leads: leads, topic.settings, &times, time: time)
             }
             // A backup may have kept the log when the cleaner was done with it.
             if segments.count > 1, segments[0].endOffset <= partition.baseEnd { resumeTrimming(of: partition.group) }
-            closeSegment(of: partition, segments, topic.settingsInForce, &times, time: time)
+            closeSegment(of: partition, segments, topic.settingsInForce, times.active, time: time)
             held[partition.group] = times
         }
         state.withLock { state in
@@ -147,17 +148,18 @@ public final class Retention: Sendable {
     /// A follower with a full disk drops the entries in front of its leader's rounds, so it cleans by itself. That
     /// removes no tombstone, and the replicas are equal again after the leader's next round.
     private func clean(
-        _ partition: Partition, leads: Bool, _ settings: TopicSettings, _ planner: inout RoundPlanner, time: Int64
+        _ partition: Partition, leads: Bool, _ settings: TopicSettings, _ times: inout KnownTimes, time: Int64
     ) {
         guard leads || inbox.diskRoom == .full, let base = partition.base, base.dueRound == nil,
             let cleanable = try? partition.cleanableEnd()
-        else { return planner.skip(end: partition.highWatermark) }
+        else { return times.planner.skip(end: partition.highWatermark) }
         let first = min(max(partition.baseEnd, partition.logStartOffset), partition.highWatermark)
         let end = max(first, cleanable)
+        let spared = times.active.flatMap { $0.isSpared(by: settings, at: time) ? $0.firstOffset : nil }
         let input = RoundPlanner.Input(
             manifest: base.view.manifest, dirty: first..<end, leftoverBytes: partition.log.bytes(in: 0..<first),
-            isDiskTight: inbox.diskBudget.isTight, time: time)
-        let round = planner.plan(input, settings, bytes: partition.dirtyBytes) { offsets, body in
+            isDiskTight: inbox.diskBudget.isTight, time: time, spared: spared)
+        let round = times.planner.plan(input, settings, bytes: partition.dirtyBytes) { offsets, body in
             partition.visitTimes(in: offsets, bytesMax: Self.lagBytesPerCheck) { newest, _, end in body(newest, end) }
         }
         guard let round else { return }
@@ -171,19 +173,14 @@ public final class Retention: Sendable {
     /// Starts a new segment when the active one is fully trimmed or too old.
     private func closeSegment(
         of partition: Partition, _ segments: [SegmentedLog.Extent], _ settings: TopicSettings,
-        _ times: inout KnownTimes,
-        time: Int64
+        _ age: ActiveSegment?, time: Int64
     ) {
         guard let active = segments.last, active.holdsRecords else { return }
         if partition.logStartOffset < active.endOffset {
-            guard settings.segmentMilliseconds != nil else { return }
-            if times.active?.firstOffset != active.firstOffset {
-                times.active = Self.firstTime(of: active, in: partition.log, time: time).map {
-                    (active.firstOffset, $0)
-                }
-            }
-            let policy = RetentionPolicy(milliseconds: settings.segmentMilliseconds, bytes: nil)
-            guard policy.isExpired(times.active?.time, at: time) else { return }
+            // If no record can expire, a compacted partition leaves this to the round that cleans the segment.
+            guard !settings.compacts || settings.deletes && settings.retentionMilliseconds != nil,
+                age?.isOlder(than: settings.segmentMilliseconds, at: time) == true
+            else { return }
         }
         // The next append reports a write failure.
         guard (try? partition.log.beginSegment()) == true else { return }
@@ -192,6 +189,20 @@ public final class Retention: Sendable {
 
     private func resumeTrimming(of group: GroupID) {
         inbox.post(.run { $0.noteSegmentClosed(of: group) }, lane: .control)
+    }
+
+    /// What is known of the active segment now; nil if it has no records.
+    private static func active(
+        among segments: [SegmentedLog.Extent], of partition: Partition, known: ActiveSegment?,
+        _ settings: TopicSettings, time: Int64
+    ) -> ActiveSegment? {
+        guard let segment = segments.last, segment.holdsRecords else { return nil }
+        var active = ActiveSegment(firstOffset: segment.firstOffset, seen: time)
+        if let known, known.firstOffset == segment.firstOffset, known.seen <= time { active = known }
+        if active.firstTime == nil, settings.segmentMilliseconds != nil || settings.compacts {
+            active.firstTime = firstTime(of: segment, in: partition.log, time: time)
+        }
+        return active
     }
 
     /// The timestamp of a segment's first batch, or `time` if that does not count. Nil if the batch can't be read.

@@ -349,6 +349,8 @@ package struct WorkloadOptions: ParsableArguments {
         plan.shape.keys = recordKeys ?? WorkloadPlan.recordKeysUsual
         plan.shape.tombstonePercent = tombstones ?? WorkloadPlan.tombstonePercentUsual
         plan.settings["cleanup.policy"] = plan.settings["cleanup.policy"] ?? "compact"
+        // Otherwise a short run would stay in the newest segment, which is not cleaned.
+        plan.settings["segment.ms"] = plan.settings["segment.ms"] ?? "1"
         try OptionValue.check("tombstones", plan.shape.tombstonePercent, 0...100)
         guard plan.shape.keys <= WorkloadPlan.keysMax else {
             throw .usage("compact checks each key, so --record-keys must be at most \(WorkloadPlan.keysMax)")

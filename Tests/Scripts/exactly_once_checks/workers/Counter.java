@@ -101,7 +101,8 @@ public final class Counter implements ConsumerRebalanceListener {
     }
 
     private void createChangelog() throws Exception {
-        var topic = new NewTopic(CHANGELOG, 3, (short) -1).configs(Map.of("cleanup.policy", "compact"));
+        var topic = new NewTopic(CHANGELOG, 3, (short) -1)
+            .configs(Map.of("cleanup.policy", "compact", "segment.ms", "1"));
         try {
             admin.createTopics(List.of(topic)).all().get();
         } catch (ExecutionException error) {
