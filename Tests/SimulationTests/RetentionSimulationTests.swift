@@ -161,6 +161,8 @@ import Testing
         let first = UInt64.random(in: 1..<end, using: &run.world.random)
         #expect(run.deleteRecords(before: first) == .success(first), "seed \(seed)")
         #expect(run.deleteRecords(before: first - 1) == .success(first), "seed \(seed): a second time")
+        let lines = run.cluster.nodes.flatMap { $0.reports.texts(of: .recordsRemoved) }
+        #expect(lines.count == 1 && lines[0].contains("offsets 0 to \(first - 1) were removed, because a client"))
         guard case .failure(.invalid(.offsetOutOfRange, _))? = run.deleteRecords(before: end + 100) else {
             Issue.record("seed \(seed): an offset behind the end was taken")
             return
@@ -191,6 +193,8 @@ import Testing
         #expect(end > 20 && Set(run.ranges) == [0...end], "\(run.ranges)")
         let areRemoved = run.world.run(for: 60 * Self.second, until: { Set(run.ranges) == [end...end] })
         #expect(areRemoved, "all are too old: \(run.ranges)")
+        let lines = run.cluster.nodes.flatMap { $0.reports.texts(of: .recordsRemoved) }
+        #expect(lines.contains { $0.contains("to \(end - 1) were removed") && $0.hasSuffix("retention.ms") })
     }
 
     @Test(arguments: [("retention.ms", "3000"), ("segment.ms", "2000")])

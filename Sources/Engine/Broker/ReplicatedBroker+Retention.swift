@@ -53,9 +53,11 @@ extension ReplicatedBroker {
             return completion(.failure(.invalid(.offsetOutOfRange, why)))
         }
         guard offset > start else { return completion(.success(start)) }
-        let (segments, removals) = (partition.extents, topics.removals)
+        let (segments, removals, log) = (partition.extents, topics.removals, inbox.diagnostics)
         PrefixTrim(offset: offset).propose(to: partition.group, through: inbox) { result in
-            if case .success = result { removals.count(.request, in: partition, from: start, to: offset, of: segments) }
+            if case .success = result {
+                removals.count(.request, in: partition, from: start, to: offset, of: segments, reportingTo: log)
+            }
             completion(result.map { partition.logStartOffset })
         }
     }

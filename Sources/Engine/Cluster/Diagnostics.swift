@@ -67,12 +67,14 @@ public final class Diagnostics: Sendable {
         case featureLevelRaised = "feature_level_raised"
         /// A peer's Unix time differs from this node's by more than a second.
         case clockSkew = "clock_skew"
+        /// Old records of a partition that this node leads were removed, by retention or on request.
+        case recordsRemoved = "records_removed"
 
         /// How much this kind matters.
         public var severity: Severity {
             switch self {
             case .droppedPeerMessage, .trimFailed, .leaderChanged, .processPaused, .slowSync, .quorumFound,
-                .diskHasRoom, .featureLevelRaised:
+                .diskHasRoom, .featureLevelRaised, .recordsRemoved:
                 .notice
             case .tornTail, .unreadableCommand, .undecodableBatch, .checkpointFailed, .snapshotFailed, .logReadFailed,
                 .acceptFailed, .storageStalled, .removalFailed, .cleaningFailed, .clockSkew:

@@ -29,6 +29,8 @@ final class DiagnosticsLog: Sendable {
     }
 
     private func admit(_ kind: Diagnostics.Kind) -> UInt64? {
+        // Each of these lines is the only trace of its records, and no removal repeats.
+        if kind == .recordsRemoved { return 0 }
         let now = clock()
         return windows.withLock { $0[kind, default: LineWindow()].admit(now: now) }
     }

@@ -1,5 +1,6 @@
-// What was removed from the partitions that this node leads, and why, for metrics. Only the leader that proposed a
-// removal knows its reason, so the other replicas count nothing.
+// What was removed from the partitions that this node leads, and why, for metrics and the log. Only the leader that
+// proposed a removal knows its reason, so the other replicas count nothing.
+import Cluster
 import SegmentedLog
 import Synchronization
 
@@ -11,6 +12,14 @@ public enum RemovalReason: String, CaseIterable, Sendable {
     case size
     /// A client requested the removal.
     case request
+
+    fileprivate var explanation: String {
+        switch self {
+        case .age: "they were older than retention.ms"
+        case .size: "the partition was larger than retention.bytes"
+        case .request: "a client asked for it"
+        }
+    }
 }
 
 /// Removals since the node started, by reason. Totals only grow.
@@ -27,17 +36,21 @@ public final class RemovalCounters: Sendable {
     /// Returns the total removed for one reason.
     public func amount(_ reason: RemovalReason) -> Amount { amounts.withLock { $0[reason] ?? Amount() } }
 
-    /// Counts an applied removal, except for records that another removal already counted.
+    /// Counts and logs an applied removal, except for records that another removal already counted.
     /// - Parameters:
     ///   - start: the log start offset before the removal.
     ///   - end: the first offset that stays.
     ///   - segments: the log's segments before the removal.
     func count(
         _ reason: RemovalReason, in partition: Partition, from start: UInt64, to end: UInt64,
-        of segments: [SegmentedLog.Extent]
+        of segments: [SegmentedLog.Extent], reportingTo diagnostics: Diagnostics
     ) {
         let start = partition.claimRemoval(from: start, to: end)
         guard start < end else { return }
+        diagnostics.report(
+            .recordsRemoved,
+            "\(partition.title): the records at offsets \(start) to \(end - 1) were removed, because "
+                + reason.explanation)
         let files = segments.filter { $0.holdsRecords && $0.endOffset > start && $0.endOffset <= end }
         amounts.withLock { amounts in
             amounts[reason, default: Amount()].records += end - start

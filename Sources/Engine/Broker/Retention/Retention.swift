@@ -116,11 +116,12 @@ public final class Retention: Sendable {
         // The part that the size limit alone would remove.
         let tooMuch = RetentionPolicy(milliseconds: nil, bytes: policy.bytes).firstOffsetKept(
             of: segments, highWatermark: end, time: time, newestTime: { _ in nil })
+        let (removals, log) = (topics.removals, inbox.diagnostics)
         // If the proposal fails, the next check repeats it.
-        PrefixTrim(offset: first).propose(to: partition.group, through: inbox) { [removals = topics.removals] result in
+        PrefixTrim(offset: first).propose(to: partition.group, through: inbox) { result in
             guard case .success = result else { return }
-            removals.count(.size, in: partition, from: start, to: tooMuch ?? start, of: segments)
-            removals.count(.age, in: partition, from: start, to: first, of: segments)
+            removals.count(.size, in: partition, from: start, to: tooMuch ?? start, of: segments, reportingTo: log)
+            removals.count(.age, in: partition, from: start, to: first, of: segments, reportingTo: log)
         }
     }
 
