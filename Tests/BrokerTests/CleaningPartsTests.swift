@@ -166,5 +166,8 @@ import Testing
         #expect(try plan(end: 10, after: due - 1, ["delete.retention.ms": "1000"]) == nil)
         #expect(try plan(end: 10, after: due, ["delete.retention.ms": "1000"]) == .init(end: 10, tombstonesEnd: 9))
         #expect(try plan(end: 10, after: due, ["delete.retention.ms": "\(Int64.max)"]) == nil)
+        let restored = ["delete.retention.ms": "1000", "restore.time.ms": "\(Self.now + due)"]
+        #expect(try plan(end: 10, after: due + 999, restored) == nil)
+        #expect(try plan(end: 10, after: due + 1000, restored) == .init(end: 10, tombstonesEnd: 9))
     }
 }

@@ -244,6 +244,15 @@ import Testing
         #expect(fed.state.record(named: "old")?.settings[.retentionMilliseconds] == 604_800_000)
     }
 
+    @Test(arguments: [9, 10] as [UInt32]) func aRestoreMarksTheTopicsThatRemoveByAge(level: UInt32) throws {
+        var fed = Fed(["a"], level: level)
+        #expect(fed.create("plain") == nil)
+        let state = fed.state.countingAges(from: 77)
+        let settings = try #require(state.record(named: "plain")).settings
+        #expect(state.featureLevel == 10 && settings.restoreTime == (level == 9 ? 77 : 0))
+        #expect(settings.retentionMilliseconds == (level == 9 ? 604_800_000 : nil))
+    }
+
     @Test func settingsAreCheckedByName() throws {
         typealias Change = TopicSettings.Change
         var settings = TopicSettings()

@@ -80,6 +80,17 @@ import Testing
         try run.wait("no records") { run.nodes.allSatisfy { run.partition(on: $0)?.logStartOffset == 4 } }
     }
 
+    @Test(arguments: [false, true]) func afterARestoreRecordsAgeOnceMore(isReleased: Bool) throws {
+        let run = try CompactionRun(seed: 69, size: 1, ["cleanup.policy": "delete", "retention.ms": "\(Self.hour)"])
+        try run.write([run.update("old")])
+        try run.restore(SimulatedBackup(of: run.cluster, isInOldOrder: false, meanwhile: {}), seed: 70)
+        _ = try run.leader()
+        run.skip(SimulatedBackup.restoreTime + Self.hour / 2 - run.cluster.date)
+        #expect(run.partition(on: run.nodes[0])?.logStartOffset == 0)
+        if isReleased { try run.change(["restore.time.ms": ""]) } else { run.skip(Self.hour / 2) }
+        try run.wait("the record's end") { run.partition(on: run.nodes[0])?.logStartOffset == 1 }
+    }
+
     @Test func cleanedRecordsWithoutATimeExpireToo() throws {
         let run = try CompactionRun(seed: 67, size: 1, ["retention.ms": "\(Self.hour)"])
         for value in ["1", "2"] { try run.write([KeyedRecord(key: "timeless", value: value, time: -1)]) }

@@ -18,7 +18,11 @@ extension OpenedCluster {
             var settings = written.replicationFactor == 0 ? ["retention.ms": "-1"] : written.settings
             // Later releases kept them for a week, until feature level 10.
             if contents.featureLevel ?? 0 < 10 { settings["retention.ms"] = settings["retention.ms"] ?? "604800000" }
-            let set = topic.settings.filter { !$0.isDefault }.map { ($0.name, $0.value) }
+            let wasRestored = topic.settings.contains { $0.name == "restore.time.ms" }
+            #expect(isRestored || !wasRestored, "\(topic.name)")
+            let set = topic.settings.filter { !$0.isDefault && $0.name != "restore.time.ms" }.map {
+                ($0.name, $0.value)
+            }
             #expect(Dictionary(uniqueKeysWithValues: set) == settings, "\(topic.name)")
             try #require(topic.partitions.count == written.partitions.count, "\(topic.name)")
             let replicas = written.replicationFactor == 0 ? nodes.count : Int(written.replicationFactor)

@@ -81,7 +81,8 @@ import Testing
         let described = TopicConfigs.described(settings, replicas: 3)
         #expect(described.filter { !$0.isDefault }.map(\.name) == ["retention.ms"])
         let configs = described.map { CreateTopicsRequest.Config(name: $0.name, value: $0.value) }
-        #expect(try TopicConfigs.changes(setting: configs).get().count == TopicSettings.Key.allCases.count)
+        #expect(try TopicConfigs.changes(setting: configs).get().count == TopicSettings.Key.allCases.count - 1)
+        #expect(!described.contains { $0.name == "restore.time.ms" })
         #expect(TopicConfigs.changes(setting: configs + configs).errorCode == .invalidRequest)
     }
 

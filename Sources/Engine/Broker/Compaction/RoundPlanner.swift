@@ -56,7 +56,10 @@ struct RoundPlanner {
         let retention = settings[.deleteRetentionMilliseconds] ?? TopicSettings.deleteRetentionMillisecondsDefault
         // Kafka never removes a partition's last record. Faust waits for it, and kafka-go loops without it.
         let mayGo = input.dirty.upperBound - min(input.dirty.upperBound, 1)
-        let tombstonesEnd = max(min(Self.tombstonesEnd(input, retention: retention), mayGo), finished.tombstonesEnd)
+        // After a restore, consumers get their time to reach a tombstone once more.
+        let isHeld = settings.restoreTime > 0 && input.time < Self.time(settings.restoreTime, plus: retention)
+        let expired = isHeld ? 0 : Self.tombstonesEnd(input, retention: retention)
+        let tombstonesEnd = max(min(expired, mayGo), finished.tombstonesEnd)
         let dirtyBytes = end > first ? bytes(end) : 0
         let isCleaningDue =
             end > first && (isWorthwhile(dirtyBytes, end: end, input, settings) || isOverdue(input, settings, visit))

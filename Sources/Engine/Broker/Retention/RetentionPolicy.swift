@@ -8,6 +8,8 @@ struct RetentionPolicy: Hashable, Sendable {
     var milliseconds: UInt64?
     /// A closed segment is removed when the later segments hold at least this many bytes; nil: no limit.
     var bytes: UInt64?
+    /// No record is older than this time, in milliseconds since 1970.
+    private var restoreTime: Int64 = 0
 
     init(milliseconds: UInt64?, bytes: UInt64?) {
         self.milliseconds = milliseconds
@@ -16,6 +18,7 @@ struct RetentionPolicy: Hashable, Sendable {
 
     init(_ settings: TopicSettings) {
         self.init(milliseconds: settings.retentionMilliseconds, bytes: settings.retentionBytes)
+        restoreTime = settings.restoreTime
     }
 
     /// Finds the first offset that stays.
@@ -44,7 +47,8 @@ struct RetentionPolicy: Hashable, Sendable {
 
     /// Whether a batch of this time is too old. One from the future is not, nor one without a time (-1).
     func isExpired(_ batchTime: Int64?, at time: Int64) -> Bool {
-        guard let milliseconds, let batchTime, batchTime >= 0, time > batchTime else { return false }
-        return UInt64(time - batchTime) > milliseconds
+        guard let milliseconds, let batchTime, batchTime >= 0 else { return false }
+        let start = max(batchTime, restoreTime)
+        return time > start && UInt64(time - start) > milliseconds
     }
 }

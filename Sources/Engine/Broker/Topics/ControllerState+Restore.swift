@@ -30,6 +30,20 @@ extension ControllerState {
             topics: topics, racks: [:], access: access)
     }
 
+    /// The same state, in which each topic that removes records or tombstones by age counts ages from a restore. If
+    /// there is such a topic, the state gets the feature level of that setting.
+    /// - Parameter time: milliseconds since 1970.
+    package func countingAges(from time: Int64) -> ControllerState {
+        var state = self
+        for topic in records where topic.settingsInForce.retentionMilliseconds != nil || topic.settings.compacts {
+            let change = TopicSettings.Change(.restoreTime, UInt64(clamping: time))
+            // Neither command stores its index.
+            if state.featureLevel < change.requiredLevel { _ = state.apply(.featureLevel(change.requiredLevel), at: 0) }
+            _ = state.apply(.topics(.change(id: topic.id, replicationFactor: 0, settings: [change])), at: 0)
+        }
+        return state
+    }
+
     /// The same state with other counters. Each function maps the next number that would be given out to a later one.
     package func skipping(groups: (UInt64) -> UInt64, producers: (UInt64) -> UInt64) -> ControllerState {
         ControllerState(

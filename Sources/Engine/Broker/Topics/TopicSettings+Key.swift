@@ -83,6 +83,8 @@ extension TopicSettings {
         case messageFormatVersion = 37
         /// `kafka.acks.one`: what Kafka's `acks=1` waits for. This and all later settings need feature level 10.
         case kafkaAcksOne = 38
+        /// `restore.time.ms`: when the topic was restored from a backup. No age counts from before this time.
+        case restoreTime = 39
 
         /// The setting's name, such as `retention.ms`.
         public var name: String { definition.name }
@@ -197,6 +199,7 @@ extension TopicSettings.Key {
             Definition(name: "follower.replication.throttled.replicas", form: .dropped, fallback: "")
         case .messageFormatVersion: Definition(name: "message.format.version", form: .dropped, fallback: "3.0-IV1")
         case .kafkaAcksOne: .words("kafka.acks.one", ["quorum", "leader"], "give quorum or leader")
+        case .restoreTime: .number("restore.time.ms", 0...most, 0)
         }
     }
 

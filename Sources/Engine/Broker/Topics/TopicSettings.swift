@@ -95,6 +95,8 @@ public struct TopicSettings: Hashable, Sendable {
     var usesAppendTime: Bool { values[.timestampType] == 1 }
     /// What Kafka's `acks=1` waits for. Several clients send it by default, so it is a majority unless the topic says.
     var kafkaAcksOne: Acks { values[.kafkaAcksOne] == 1 ? .leader : .quorum }
+    /// When the topic was restored from a backup, in milliseconds since 1970; 0 if its ages count in full.
+    var restoreTime: Int64 { Int64(clamping: values[.restoreTime] ?? 0) }
     /// The codec in which batches are stored; nil for that of their producer.
     var codec: RecordCodec? { values[.compressionType].flatMap { RecordCodec(rawValue: Int($0) - 1) } }
 

@@ -44,7 +44,7 @@ extension ClusterRestore {
         let takeover = ClusterRestore(
             directory: directory, member: member, clusterID: clusterID,
             controller: try lastState(in: directory, founders: founders, fileSystem),
-            unixMilliseconds: unixMilliseconds, fileSystem: fileSystem)
+            unixMilliseconds: unixMilliseconds, isBackup: false, fileSystem: fileSystem)
         var ends: [GroupID: UInt64] = [:]
         var lost: [String] = []
         for (id, place) in takeover.places {

@@ -92,9 +92,10 @@ public struct ClusterRestore {
     }
 
     /// Prepares a restore at a given time, which decides where the counters go on.
+    /// - Parameter isBackup: whether the records come from a backup, and so begin to age again at this time.
     package init(
         directory: String, member: Member, clusterID: String, controller: ControllerSnapshot, unixMilliseconds: Int64,
-        fileSystem: any FileSystem
+        isBackup: Bool = true, fileSystem: any FileSystem
     ) {
         self.directory = directory
         self.member = member
@@ -104,8 +105,9 @@ public struct ClusterRestore {
         self.gaps = gaps
         // The logs keep the old cluster's changes of members. A version above theirs makes later replicas skip them.
         let index = gaps.number(after: controller.point.index)
+        let old = isBackup ? controller.state.countingAges(from: unixMilliseconds) : controller.state
         state = ControllerSnapshot(
-            controller.state.restored(on: member, version: index).skipping(groups: gaps.number, producers: gaps.number),
+            old.restored(on: member, version: index).skipping(groups: gaps.number, producers: gaps.number),
             at: SnapshotPoint(index: index, term: controller.point.term))
     }
 

@@ -17,7 +17,8 @@ package struct RestoreCommand: ParsableCommand {
         commandName: "restore", abstract: "Makes a new cluster out of a backup.",
         discussion: """
             Writes the data folder of one node. Start that node, then add the other nodes with empty data folders, as \
-            in any cluster. Topics get their replicas back as you add members.
+            in any cluster. Topics get their replicas back as you add members. A topic's retention.ms counts from the \
+            restore, until you reset its setting restore.time.ms.
             """)
 
     @Argument(help: "The folder that \(ProgramName.server) backup has written.")

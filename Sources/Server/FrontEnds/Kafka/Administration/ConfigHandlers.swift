@@ -149,7 +149,7 @@ enum ConfigHandlers {
         let alterations = request.resources.map { resource in
             let changes = TopicConfigs.changes(setting: resource.configs)
                 .map { given in
-                    TopicSettings.Key.allCases.map { key in given.first { $0.key == key } ?? .init(key, nil) }
+                    TopicConfigs.keys.map { key in given.first { $0.key == key } ?? .init(key, nil) }
                 }
             return Alteration(
                 type: resource.type, name: resource.name, changes: changes,

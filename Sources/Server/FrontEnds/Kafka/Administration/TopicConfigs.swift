@@ -16,9 +16,12 @@ enum TopicConfigs {
     /// What a request does with a setting, with Kafka's numbers.
     private enum Operation: Int8 { case set, reset, append, remove }
 
+    /// The settings that Kafka's clients see. Their tools copy and reset all settings, which must not affect a restore.
+    static let keys: [TopicSettings.Key] = TopicSettings.Key.allCases.filter { $0 != .restoreTime }
+
     /// All settings of a topic whose partitions have this many replicas, with the defaults.
     static func described(_ settings: TopicSettings, replicas: Int) -> [Config] {
-        TopicSettings.Key.allCases.map { key in
+        keys.map { key in
             let value = settings.text(of: key, replicas: replicas)
             return Config(key.name, value, type(of: key), from: settings[key] == nil ? .builtIn : .topic)
         }.sorted { $0.name < $1.name }
