@@ -228,6 +228,8 @@ import Testing
         let refused = run.answers.refusals.withLock { $0.filter { $0.contains("nearly full") }.count }
         let stored = run.answers.acknowledged.withLock { $0.count }
         #expect(refused > 10 && stored > 100, "seed \(seed): \(refused) refused, \(stored) stored")
+        let warnings = run.cluster.nodes.flatMap { $0.reports.texts(of: .diskFilling) }
+        #expect(warnings.contains { $0.contains("grown most: \(TopicOracle.topic) (") }, "seed \(seed)")
         let partition = try #require(run.leader.flatMap { run.partition(on: $0) })
         #expect(try !partition.read(from: partition.logStartOffset, maxBytes: 100).bytes.isEmpty, "reads go on")
         run.produce(for: 20 * Self.second)

@@ -13,7 +13,7 @@ extension ReplicatedBroker {
         let reading = wallClock.read()
         let time = time &+ reading.correction
         disk.poll(now: now)
-        retention.poll(now: now, time: time, isAgreed: reading.standing == .agreed)
+        retention.poll(now: now, time: time, isAgreed: reading.standing == .agreed, disk: disk)
         cleaner.poll(now: now, time: time)
         intervalFlush.poll(now: now)
         transactionWatch.poll(now: now, time: time)

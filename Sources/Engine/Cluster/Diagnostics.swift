@@ -69,6 +69,8 @@ public final class Diagnostics: Sendable {
         case clockSkew = "clock_skew"
         /// Old records of a partition that this node leads were removed, by retention or on request.
         case recordsRemoved = "records_removed"
+        /// Topics have grown by as much as the disk has left.
+        case diskFilling = "disk_filling"
 
         /// How much this kind matters.
         public var severity: Severity {
@@ -77,7 +79,7 @@ public final class Diagnostics: Sendable {
                 .diskHasRoom, .featureLevelRaised, .recordsRemoved:
                 .notice
             case .tornTail, .unreadableCommand, .undecodableBatch, .checkpointFailed, .snapshotFailed, .logReadFailed,
-                .acceptFailed, .storageStalled, .removalFailed, .cleaningFailed, .clockSkew:
+                .acceptFailed, .storageStalled, .removalFailed, .cleaningFailed, .clockSkew, .diskFilling:
                 .warning
             case .damagedReplica, .groupUnavailable, .maintenanceStalled, .quorumLost, .diskLow, .diskFull: .error
             }

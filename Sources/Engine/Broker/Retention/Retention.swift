@@ -3,6 +3,7 @@
 // can be deleted, so every replica also closes an active segment that is too old or fully trimmed. It must never remove
 // records that a topic's settings keep. The leader of a compacted partition also proposes its rounds of cleaning here.
 public import Cluster
+import FileIO
 import Raft
 import Records
 import SegmentedLog
@@ -27,6 +28,7 @@ public final class Retention: Sendable {
     private struct State {
         var nextCheck: UInt64 = 0
         var times: [GroupID: KnownTimes] = [:]
+        var growth: TopicGrowth = TopicGrowth()
     }
     private let state = Mutex(State())
     /// Allows one check at a time.
@@ -50,8 +52,10 @@ public final class Retention: Sendable {
     ///   - time: milliseconds since 1970.
     public func poll(now: UInt64, time: Int64) { poll(now: now, time: time, isAgreed: true) }
 
-    /// - Parameter isAgreed: whether a majority has this time. If not, only the limits of size apply.
-    func poll(now: UInt64, time: Int64, isAgreed: Bool) {
+    /// - Parameters:
+    ///   - isAgreed: whether a majority has this time. If not, only the limits of size apply.
+    ///   - disk: for the warning that topics fill it.
+    func poll(now: UInt64, time: Int64, isAgreed: Bool, disk: DiskWatermark? = nil) {
         let isDue = state.withLock { state in
             guard now >= state.nextCheck else { return false }
             state.nextCheck = now + Self.interval
@@ -60,9 +64,16 @@ public final class Retention: Sendable {
         guard isDue, !isChecking.exchange(true, ordering: .acquiringAndReleasing) else { return }
         let isTaken = blocking.offer { [self] in
             checkPartitions(now: now, time: time, isAgreed: isAgreed)
+            if let space = disk?.space { checkGrowth(on: space) }
             isChecking.store(false, ordering: .releasing)
         }
         if !isTaken { isChecking.store(false, ordering: .releasing) }
+    }
+
+    private func checkGrowth(on space: DiskSpace) {
+        let sizes = Dictionary(topics.partitions.map { ($0.topic, $0.diskBytes) }, uniquingKeysWith: +)
+        guard let warning = state.withLock({ $0.growth.warning(sizes: sizes, space: space) }) else { return }
+        inbox.diagnostics.report(.diskFilling, warning)
     }
 
     private func checkPartitions(now: UInt64, time: Int64, isAgreed: Bool) {
