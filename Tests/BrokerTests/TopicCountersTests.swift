@@ -43,15 +43,19 @@ import Testing
             SegmentedLog.Extent(firstOffset: 10 * $0, endOffset: 10 * $0 + 10, byteCount: 100, isActive: $0 == 3)
         }
         let removals = RemovalCounters()
-        removals.count(.size, in: partition, from: 0, to: 20, of: segments)
-        removals.count(.age, in: partition, from: 0, to: 30, of: segments)
+        let lines = Mutex<[String]>([])
+        let diagnostics = Diagnostics { _, text in lines.withLock { $0.append(text()) } }
+        removals.count(.size, in: partition, from: 0, to: 20, of: segments, reportingTo: diagnostics)
+        removals.count(.age, in: partition, from: 0, to: 30, of: segments, reportingTo: diagnostics)
         // A retry of the same proposal.
-        removals.count(.age, in: partition, from: 0, to: 30, of: segments)
+        removals.count(.age, in: partition, from: 0, to: 30, of: segments, reportingTo: diagnostics)
         // The trim ends inside a segment, so it frees no bytes yet.
-        removals.count(.request, in: partition, from: 30, to: 35, of: segments)
+        removals.count(.request, in: partition, from: 30, to: 35, of: segments, reportingTo: diagnostics)
         #expect(removals.amount(.size).records == 20 && removals.amount(.size).bytes == 200)
         #expect(removals.amount(.age).records == 10 && removals.amount(.age).bytes == 100)
         #expect(removals.amount(.request).records == 5 && removals.amount(.request).bytes == 0)
+        let logged = lines.withLock { $0 }
+        #expect(logged.count == 3 && logged[1].contains("offsets 20 to 29 were removed"))
     }
 
     @Test(arguments: ["counted", "another"]) func whoeverWaitsIsWokenInTime(topic: String) throws {
