@@ -70,7 +70,8 @@ package struct JobGuard {
             }
             if let status = Self.reap(until: pid) {
                 // Only a command that ends by itself may leave processes behind, such as a service that it has started.
-                if isInterrupted || status > 128 { family.end(killingAfter: grace) }
+                // A shell reports a signal as 128 plus its number, which is at most 64.
+                if isInterrupted || (129...192).contains(status) { family.end(killingAfter: grace) }
                 return status
             }
             // A renewed lease has two thirds of its time left. Half of it and the grace fit into that.
