@@ -21,9 +21,14 @@ package struct DoctorCommand: AsyncParsableCommand {
 
     package func run() async throws {
         var configuration = try node.sources().effective().configuration()
-        try configuration.settleStoredData(on: PosixFileSystem())
+        var findings: [DoctorFinding] = []
+        do {
+            try configuration.settleStoredData(on: PosixFileSystem())
+        } catch {
+            findings.append(DoctorFinding(check: "data folder", found: "refused", verdict: .bad, remedy: "\(error)"))
+        }
         let options = try security.clientOptions()
-        var findings = [
+        findings += [
             MachineChecks.openFiles(),
             MachineChecks.memory(totalBytes: configuration.memoryBytes, storeBytes: configuration.storeBytes),
             MachineChecks.processors(threads: configuration.threads), MachineChecks.ioUring(),
