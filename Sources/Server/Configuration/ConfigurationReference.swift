@@ -153,6 +153,7 @@ package enum ConfigurationReference {
 
         - the folder belongs to a node of another name (a new member with `peers` takes `data/<id>` instead);
         - the folder holds no node, but one of its subfolders does;
+        - both `data` and `data/<id>` hold a node of that name;
         - `engine` differs from the engine that has stored the keys.
 
         ## History
