@@ -7,7 +7,9 @@ import Testing
 
 extension ProcessTests {
     @Suite(.exclusive) struct LockedJobTests {
-        enum Cause: Sendable { case lostKey, holderTerminated, holderKilled, holderSuspended, guardKilled }
+        enum Cause: Sendable {
+            case lostKey, holderTerminated, holderKilled, holderSuspended, guardKilled, standbyKilled
+        }
 
         private let cluster: TestCluster
 
@@ -18,8 +20,12 @@ extension ProcessTests {
         }
 
         /// Runs a script under the lock. The file `holder` gets the id of `Server lock`.
-        private func start(_ job: String, inTerminal: Bool, input: String = "") throws -> Program {
-            let lock = "echo $$ >holder; exec Server lock job --ttl 6 --endpoint :\(cluster.nodes[0].grpc) -- sh job.sh"
+        /// - Parameter before: commands of the shell that then becomes `Server lock`.
+        private func start(_ job: String, inTerminal: Bool, input: String = "", before: String = "") throws -> Program {
+            let lock = """
+                \(before)
+                echo $$ >holder; exec Server lock job --ttl 6 --endpoint :\(cluster.nodes[0].grpc) -- sh job.sh
+                """
             for (name, text) in [("lock.sh", lock), ("job.sh", job)] {
                 try (text + "\n").write(toFile: "\(cluster.folder.path)/\(name)", atomically: true, encoding: .utf8)
             }
@@ -37,15 +43,20 @@ extension ProcessTests {
             return try #require(id)
         }
 
+        private func isRunning(_ id: pid_t) -> Bool {
+            (try? String(contentsOfFile: "/proc/\(id)/stat", encoding: .utf8)).map { !$0.contains(") Z ") } ?? false
+        }
+
         private static let ends: [(Cause, Bool)] = [
             (.lostKey, true), (.holderTerminated, true), (.holderKilled, true), (.holderKilled, false),
-            (.holderSuspended, false), (.guardKilled, false),
+            (.holderSuspended, false), (.guardKilled, false), (.standbyKilled, false),
         ]
 
         @Test(arguments: ends) func noProcessOfTheJobIsLeft(cause: Cause, inTerminal: Bool) async throws {
             // The worker is an orphan in a session of its own, and ignores SIGTERM.
             let job = """
                 echo $PPID >guard
+                cut -d' ' -f4 /proc/$PPID/stat >standby
                 (setsid sh -c 'trap "" TERM; echo $$ >worker; exec sleep 300' &)
                 sleep 300
                 """
@@ -60,10 +71,24 @@ extension ProcessTests {
             case .holderKilled: kill(holder, SIGKILL)
             case .holderSuspended: kill(holder, SIGSTOP)
             case .guardKilled: kill(try process("guard"), SIGKILL)
+            case .standbyKilled: kill(try process("standby"), SIGKILL)
             }
             try eventually("the worker has ended") { kill(worker, 0) != 0 }
             if cause == .holderSuspended { kill(holder, SIGCONT) }
             #expect(try program.wait().status != 0)
+        }
+
+        @Test func aKilledGuardEndsNoProcessOfTheShellThatBecameTheHolder() throws {
+            // The shell's child makes an orphan while the job runs.
+            let before = "(until [ -s guard ]; do sleep 0.1; done; sh -c 'sleep 300 & echo $!' >id; mv id stranger) &"
+            let job = "echo $$ >worker; echo $PPID >guard; exec sleep 300"
+            let program = try start(job, inTerminal: false, before: before)
+            let (stranger, worker, holder) = (try process("stranger"), try process("worker"), try process("holder"))
+            kill(try process("guard"), SIGKILL)
+            try eventually("the holder has ended") { !isRunning(holder) }
+            #expect(isRunning(stranger) && !isRunning(worker))
+            if isRunning(stranger) { kill(stranger, SIGKILL) }
+            #expect(try program.wait().status == 128 + SIGKILL)
         }
 
         @Test func aJobReadsItsTerminal() throws {
@@ -75,12 +100,8 @@ extension ProcessTests {
             // Foundation waits for every process that has inherited its socket, so this waits for the holder itself.
             let program = try start("sleep 300 & echo $! >service", inTerminal: false)
             let (service, holder) = (try process("service"), try process("holder"))
-            try eventually("the holder has ended") {
-                let status = try? String(contentsOfFile: "/proc/\(holder)/stat", encoding: .utf8)
-                return status?.contains(") Z ") ?? true
-            }
-            let status = try String(contentsOfFile: "/proc/\(service)/stat", encoding: .utf8)
-            #expect(!status.contains(") Z "))
+            try eventually("the holder has ended") { !isRunning(holder) }
+            #expect(isRunning(service))
             kill(service, SIGKILL)
             #expect(try program.wait().status == 0)
         }

@@ -1,5 +1,6 @@
-// The command of `Server lock`, as the holder of the lock sees it. It runs below a ``JobGuard``. If one of the two
-// processes is killed, the other ends the job.
+// The command of `Server lock`, as the holder of the lock sees it. It runs below a ``JobGuard`` and its standby. If
+// one of the three processes is killed, the job ends. This process must never signal another: it may have children
+// that are not the job's.
 import Foundation
 import ServerConfig
 import Synchronization
@@ -54,20 +55,20 @@ final class GuardedProcess: Sendable {
     /// - Returns: its exit status, as a shell reports it.
     func run(adding variables: [String: String], killingAfter grace: Duration) async throws -> Int32 {
         try Task.checkCancellation()
-        let family = try ProcessFamily()
-        let pid = try state.withLock { state in
+        try ProcessFamily.prepareForChildren()
+        let (pid, pipe) = try state.withLock { state in
             guard state == .waiting else { throw CancellationError() }
             let (pid, pipe) = try startGuard(adding: variables, grace: grace)
             state = .running(pipe: pipe)
-            return pid
+            return (pid, pipe)
         }
         let heartbeats = Task {
             while (try? await Task.sleep(for: grace)) != nil { send(JobGuard.heartbeat) }
         }
         let status = await withTaskCancellationHandler {
-            await Self.end(of: pid, in: family, grace: grace)
+            await end(of: pid, pipe: pipe, grace: grace)
         } onCancel: {
-            closePipe()
+            send(JobGuard.stop)
         }
         heartbeats.cancel()
         closePipe()
@@ -77,24 +78,20 @@ final class GuardedProcess: Sendable {
     private func startGuard(
         adding variables: [String: String], grace: Duration
     ) throws(CommandError) -> (pid: pid_t, pipe: Int32) {
-        func failed(_ code: Int32) -> CommandError {
-            .failed("the command can't be started: \(String(cString: strerror(code)).lowercased())")
-        }
         var ends: [Int32] = [0, 0]
-        guard pipe(&ends) == 0 else { throw failed(errno) }
+        guard pipe(&ends) == 0 else { throw JobGuard.startFailure(errno) }
         defer { close(ends[0]) }
         _ = fcntl(ends[1], F_SETFD, FD_CLOEXEC)
         _ = fcntl(ends[1], F_SETFL, O_NONBLOCK)
-        let spawn = Spawn(
-            arguments: JobGuard.arguments(pipe: ends[0], grace: grace, command: arguments), variables: variables,
-            closed: Self.openDescriptors.subtracting(inherited).subtracting(ends), blocksSignals: true)
-        var pid: pid_t = 0
-        let failure = spawn.start("/proc/self/exe", &pid)
-        guard failure == 0 else {
+        do throws(CommandError) {
+            let pid = try JobGuard.start(
+                .standby, pipe: ends[0], grace: grace, command: arguments, variables: variables,
+                closing: Self.openDescriptors.subtracting(inherited).subtracting(ends))
+            return (pid, ends[1])
+        } catch {
             close(ends[1])
-            throw failed(failure)
+            throw error
         }
-        return (pid, ends[1])
     }
 
     /// A write fails only if the guard has ended, or has read nothing for thousands of heartbeats.
@@ -102,7 +99,6 @@ final class GuardedProcess: Sendable {
         state.withLock { if case .running(let pipe) = $0 { _ = write(pipe, [byte], 1) } }
     }
 
-    /// Makes the guard end the job.
     private func closePipe() {
         state.withLock { state in
             if case .running(let pipe) = state { close(pipe) }
@@ -110,16 +106,20 @@ final class GuardedProcess: Sendable {
         }
     }
 
-    /// Waits on a thread of its own until the guard has ended. If it was killed, this ends the job.
-    private static func end(of pid: pid_t, in family: ProcessFamily, grace: Duration) async -> Int32 {
+    /// Waits on a thread of its own until the standby has ended. If it was killed, the guard must end the job.
+    private func end(of pid: pid_t, pipe: Int32, grace: Duration) async -> Int32 {
         await withCheckedContinuation { (continuation: CheckedContinuation<Int32, Never>) in
-            Thread.detachNewThread {
-                var status: Int32 = 0
-                while waitpid(pid, &status, 0) < 0, errno == EINTR {}
-                let signal = status & 0x7F
-                if signal != 0 { family.end(killingAfter: grace) }
-                continuation.resume(returning: signal == 0 ? (status >> 8) & 0xFF : 128 + signal)
+            Thread.detachNewThread { [self] in
+                continuation.resume(returning: JobGuard.wait(for: pid) { stopGuard(pipe: pipe, grace: grace) })
             }
         }
+    }
+
+    /// Blocks until the guard has ended the job and itself. Its pipe then has no reader, which `poll` always reports.
+    private func stopGuard(pipe: Int32, grace: Duration) {
+        send(JobGuard.stop)
+        let deadline = ContinuousClock.now + grace + ProcessFamily.killingTime
+        var wanted = pollfd(fd: pipe, events: 0, revents: 0)
+        while poll(&wanted, 1, ProcessFamily.pauseMilliseconds) <= 0, .now < deadline {}
     }
 }

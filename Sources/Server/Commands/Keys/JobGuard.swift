@@ -1,16 +1,24 @@
-// The process between `Server lock` and its command. A process that is killed or suspended can't end its children, so
-// this one does that for it. The job must never go on once `Server lock` has closed their pipe, or has fallen silent.
+// The two processes between `Server lock` and its command. A process that is killed or suspended can't end its
+// children, so the guard does that for `Server lock`, and the guard's parent, the standby, does it for the guard. The
+// job must never go on once `Server lock` has said stop, has closed the pipe to the guard, or has fallen silent.
 //
-// Each byte in the pipe is a heartbeat (0) or a signal to pass on. The guard starts with all signals blocked.
+// Each byte in the pipe is a heartbeat, a stop, or a signal to pass on. Both processes start with all signals blocked.
 import Glibc
 package import ServerConfig
 import UserInput
 
 /// Runs a command, and ends it with all its descendants when the lock may be lost.
 package struct JobGuard {
-    static let heartbeat: UInt8 = 0
-    private static let marker: String = "--guard-job"
+    /// The first argument of the process.
+    enum Role: String {
+        case standby = "--stand-by"
+        case active = "--guard-job"
+    }
 
+    static let heartbeat: UInt8 = 0
+    static let stop: UInt8 = .max
+
+    private let role: Role
     private let pipe: Int32
     private let grace: Duration
     private let command: [String]
@@ -19,18 +27,39 @@ package struct JobGuard {
     private let terminalGroup: pid_t? =
         [STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO].contains { tcgetpgrp($0) == getpgrp() } ? getpgrp() : nil
 
-    /// The command line that makes this program a guard.
+    /// Starts this program as a guard or a standby.
     /// - Parameter grace: a tenth of the lock's time to live. Heartbeats must come this often.
-    static func arguments(pipe: Int32, grace: Duration, command: [String]) -> [String] {
-        [ProgramName.server, marker, "\(pipe)", "\(Int(grace / .milliseconds(1)))"] + command
+    static func start(
+        _ role: Role, pipe: Int32, grace: Duration, command: [String], variables: [String: String] = [:],
+        closing closed: Set<Int32> = []
+    ) throws(CommandError) -> pid_t {
+        let arguments = [ProgramName.server, role.rawValue, "\(pipe)", "\(Int(grace / .milliseconds(1)))"] + command
+        let spawn = Spawn(arguments: arguments, variables: variables, closed: closed, blocksSignals: true)
+        var pid: pid_t = 0
+        let failure = spawn.start("/proc/self/exe", &pid)
+        guard failure == 0 else { throw startFailure(failure) }
+        return pid
     }
 
-    /// Nil unless this program was started as a guard.
+    static func startFailure(_ code: Int32) -> CommandError {
+        .failed("the command can't be started: \(String(cString: strerror(code)).lowercased())")
+    }
+
+    /// Blocks until a guard or a standby has ended, and calls `ifKilled` if a signal has ended it.
+    /// - Returns: its exit status, as a shell reports it.
+    static func wait(for pid: pid_t, ifKilled: () -> Void) -> Int32 {
+        var status: Int32 = 0
+        while waitpid(pid, &status, 0) < 0, errno == EINTR {}
+        if status & 0x7F != 0 { ifKilled() }
+        return shellStatus(of: status)
+    }
+
+    /// Nil unless this program was started as a guard or a standby.
     package init?(arguments: [String]) {
-        guard arguments.count > 4, arguments[1] == Self.marker, let pipe = Int32(arguments[2]),
+        guard arguments.count > 4, let role = Role(rawValue: arguments[1]), let pipe = Int32(arguments[2]),
             let milliseconds = Int(arguments[3])
         else { return nil }
-        self.pipe = pipe
+        (self.role, self.pipe) = (role, pipe)
         grace = .milliseconds(milliseconds)
         command = Array(arguments.dropFirst(4))
     }
@@ -39,6 +68,11 @@ package struct JobGuard {
     /// - Returns: the command's exit status as a shell reports it; 1 if the guard has ended the job.
     package func run() throws(CommandError) -> Int32 {
         let family = try ProcessFamily()
+        guard role == .active else {
+            let pid = try Self.start(.active, pipe: pipe, grace: grace, command: command)
+            setpgid(0, 0)
+            return Self.wait(for: pid) { family.end(killingAfter: grace) }
+        }
         _ = fcntl(pipe, F_SETFD, FD_CLOEXEC)
         guard let early = receive(waitingMilliseconds: 0) else { return 1 }
         if let signal = early.first(where: { $0 != Self.heartbeat }) { return 128 + Int32(signal) }
@@ -86,21 +120,26 @@ package struct JobGuard {
         return 1
     }
 
-    /// The bytes that have arrived; nil once the pipe is closed.
+    /// The bytes that have arrived; nil once the pipe is closed, or has brought a stop.
     private func receive(waitingMilliseconds: Int32) -> [UInt8]? {
         var wanted = pollfd(fd: pipe, events: Int16(POLLIN), revents: 0)
         guard poll(&wanted, 1, waitingMilliseconds) > 0 else { return [] }
         var bytes = [UInt8](repeating: 0, count: 256)
         let count = read(pipe, &bytes, 256)
-        return count > 0 && wanted.revents & Int16(POLLHUP) == 0 ? Array(bytes[..<count]) : nil
+        guard count > 0, wanted.revents & Int16(POLLHUP) == 0, !bytes.contains(Self.stop) else { return nil }
+        return Array(bytes[..<count])
     }
 
     /// Reaps the children that have ended. Returns the exit status of `pid` if it is among them.
     private static func reap(until pid: pid_t) -> Int32? {
         var status: Int32 = 0
         while case let ended = waitpid(-1, &status, WNOHANG), ended > 0 {
-            if ended == pid { return status & 0x7F == 0 ? (status >> 8) & 0xFF : 128 + (status & 0x7F) }
+            if ended == pid { return shellStatus(of: status) }
         }
         return nil
+    }
+
+    private static func shellStatus(of status: Int32) -> Int32 {
+        status & 0x7F == 0 ? (status >> 8) & 0xFF : 128 + (status & 0x7F)
     }
 }

@@ -5,12 +5,13 @@ import Foundation
 import ServerConfig
 import UserInput
 
-/// The descendants of this process. It adopts their orphans, so none of them can leave.
+/// The descendants of this process. It adopts their orphans, so none of them can leave. Only a process that was started
+/// for this purpose may have one: after a shell's `exec`, the orphans of that shell's children would be adopted too.
 struct ProcessFamily: Sendable {
     /// The pause between two looks at the processes.
     static let pauseMilliseconds: Int32 = 20
     /// How long SIGKILL is repeated. A process that outlasts it belongs to another user, or is stuck in the kernel.
-    private static let killingTime: Duration = .seconds(5)
+    static let killingTime: Duration = .seconds(5)
 
     private struct Member {
         let id: pid_t
@@ -18,17 +19,20 @@ struct ProcessFamily: Sendable {
         let group: pid_t
     }
 
-    /// Children that this process had before, as after a shell's `exec`. They and their children are no members.
-    private let strangers: Set<pid_t>
-
     init() throws(CommandError) {
-        let own = try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self")
-        guard own == "\(getpid())", strata_adopt_orphans() == 0 else {
+        try Self.prepareForChildren()
+        guard strata_adopt_orphans() == 0 else {
+            throw .failed("the command's processes can't be followed: \(String(cString: strerror(errno)).lowercased())")
+        }
+    }
+
+    /// Makes sure that this process can find its children, and learns how they end.
+    static func prepareForChildren() throws(CommandError) {
+        guard (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self")) == "\(getpid())" else {
             throw .failed("the command's processes can't be followed; mount /proc for this process's namespace")
         }
         // If this signal is ignored, the system discards the exit statuses.
         signal(SIGCHLD, SIG_DFL)
-        strangers = Set(Self.all().filter { $0.parent == getpid() }.map(\.id))
     }
 
     /// Sends a signal to all members, or to those in one process group.
@@ -54,12 +58,12 @@ struct ProcessFamily: Sendable {
     private func isGone() -> Bool {
         var reaped: pid_t
         repeat { reaped = waitpid(-1, nil, WNOHANG) } while reaped > 0
-        return reaped < 0 || !strangers.isEmpty && members().isEmpty
+        return reaped < 0
     }
 
     /// Parents come before their children.
     private func members() -> [Member] {
-        var children = Dictionary(grouping: Self.all().filter { !strangers.contains($0.id) }, by: \.parent)
+        var children = Dictionary(grouping: Self.all(), by: \.parent)
         var found = children.removeValue(forKey: getpid()) ?? []
         var next = 0
         while next < found.count {
