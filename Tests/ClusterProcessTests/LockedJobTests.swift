@@ -24,7 +24,8 @@ extension ProcessTests {
         private func start(_ job: String, inTerminal: Bool, input: String = "", before: String = "") throws -> Program {
             let lock = """
                 \(before)
-                echo $$ >holder; exec Server lock job --ttl 6 --endpoint :\(cluster.nodes[0].grpc) -- sh job.sh
+                echo $$ >holder
+                exec env --default-signal=HUP Server lock job --ttl 6 --endpoint :\(cluster.nodes[0].grpc) -- sh job.sh
                 """
             for (name, text) in [("lock.sh", lock), ("job.sh", job)] {
                 try (text + "\n").write(toFile: "\(cluster.folder.path)/\(name)", atomically: true, encoding: .utf8)
@@ -94,6 +95,27 @@ extension ProcessTests {
         @Test func aJobReadsItsTerminal() throws {
             let result = try start("read word; echo got-$word", inTerminal: true, input: "typed\\n").wait()
             #expect(result.status == 0 && result.output.contains("got-typed"), "\(result.output)")
+        }
+
+        @Test(arguments: [(SIGTERM, 0), (SIGHUP, 0), (SIGTERM, 7)] as [(Int32, Int32)])
+        func aJobThatHandlesASignalKeepsItsServicesIfItSucceeds(signal: Int32, status: Int32) throws {
+            // The worker outlives both signals. One service has left the job's group, and one starts after the signal.
+            let job = """
+                trap 'sleep 300 & echo $! >late; exit \(status)' \(signal)
+                setsid sh -c 'echo $$ >early; exec sleep 300' &
+                sh -c 'trap "" TERM HUP; echo $$ >worker; exec sleep 300' &
+                wait
+                """
+            let program = try start(job, inTerminal: false)
+            let (early, worker, holder) = (try process("early"), try process("worker"), try process("holder"))
+            kill(holder, signal)
+            let late = try process("late")
+            try eventually("the holder has ended") { !isRunning(holder) }
+            let left = [early, late, worker].filter(isRunning)
+            let expected = status != 0 ? [] : signal == SIGHUP ? [early, late, worker] : [early, late]
+            #expect(left == expected)
+            for id in left { kill(id, SIGKILL) }
+            #expect(try program.wait().status == status)
         }
 
         @Test func aServiceThatAJobHasStartedStays() throws {

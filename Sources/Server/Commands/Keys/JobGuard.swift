@@ -91,10 +91,15 @@ package struct JobGuard {
     private func watch(_ pid: pid_t, in family: ProcessFamily) -> Int32 {
         var lastContact = ContinuousClock.now
         var isInterrupted = false
+        // The processes that a signal has told to stop. SIGHUP does not count: one that outlives it is meant to.
+        var toldToStop: Set<pid_t> = []
         while let bytes = receive(waitingMilliseconds: ProcessFamily.pauseMilliseconds) {
             if !bytes.isEmpty { lastContact = .now }
             for signal in bytes.filter({ $0 != Self.heartbeat }).map({ Int32($0) }) {
                 if signal != SIGUSR1, signal != SIGUSR2 { isInterrupted = true }
+                if [SIGINT, SIGQUIT, SIGTERM].contains(signal) {
+                    toldToStop.formUnion(family.ids(within: terminalGroup ?? pid))
+                }
                 if let terminalGroup {
                     // The terminal sends these two to the whole group.
                     if signal != SIGINT, signal != SIGQUIT { family.send(signal, within: terminalGroup) }
@@ -105,7 +110,11 @@ package struct JobGuard {
             if let status = Self.reap(until: pid) {
                 // Only a command that ends by itself may leave processes behind, such as a service that it has started.
                 // A shell reports a signal as 128 plus its number, which is at most 64.
-                if isInterrupted || (129...192).contains(status) { family.end(killingAfter: grace) }
+                if isInterrupted && status != 0 || (129...192).contains(status) {
+                    family.end(killingAfter: grace)
+                } else if !toldToStop.isEmpty {
+                    family.end(only: toldToStop, killingAfter: grace)
+                }
                 return status
             }
             // A renewed lease has two thirds of its time left. Half of it and the grace fit into that.

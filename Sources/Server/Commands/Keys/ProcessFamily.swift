@@ -40,25 +40,43 @@ struct ProcessFamily: Sendable {
         for member in members() where member.group == group ?? member.group { kill(member.id, signal) }
     }
 
-    /// Sends SIGTERM to all members, and SIGKILL after `grace`. Blocks until they have ended, and reaps them.
-    func end(killingAfter grace: Duration) {
+    /// The members in one process group.
+    func ids(within group: pid_t) -> Set<pid_t> { Set(members().filter { $0.group == group }.map(\.id)) }
+
+    /// Sends SIGTERM to the members, and SIGKILL after `grace`. Blocks until they have ended, and reaps them.
+    /// - Parameter chosen: only these members and their descendants; nil for all.
+    func end(only chosen: Set<pid_t>? = nil, killingAfter grace: Duration) {
+        var chosen = chosen
         let killing = ContinuousClock.now + grace
-        send(SIGTERM)
-        while !isGone() {
-            if .now >= killing { send(SIGKILL) }
+        for id in remaining(of: &chosen) { kill(id, SIGTERM) }
+        // Only the kernel knows that all are gone, because a look through /proc may miss a process that just started.
+        while hasChildren() {
+            let ids = remaining(of: &chosen)
+            if chosen != nil, ids.isEmpty { return }
+            if .now >= killing { for id in ids { kill(id, SIGKILL) } }
             guard .now < killing + Self.killingTime else {
-                let ids = members().map { "\($0.id)" }.joined(separator: ", ")
-                return StandardError.write(line: "\(ProgramName.server): these processes can't be ended: \(ids)")
+                let list = ids.map { "\($0)" }.joined(separator: ", ")
+                return StandardError.write(line: "\(ProgramName.server): these processes can't be ended: \(list)")
             }
             poll(nil, 0, Self.pauseMilliseconds)
         }
     }
 
-    /// Asks the kernel where it can, because a look through /proc may miss a process that has just started.
-    private func isGone() -> Bool {
+    /// The chosen members that still exist. Their children are chosen too, and stay so when they become orphans.
+    private func remaining(of chosen: inout Set<pid_t>?) -> [pid_t] {
+        var found: [pid_t] = []
+        for member in members() where chosen?.isDisjoint(with: [member.id, member.parent]) != true {
+            chosen?.insert(member.id)
+            found.append(member.id)
+        }
+        return found
+    }
+
+    /// Reaps the children that have ended.
+    private func hasChildren() -> Bool {
         var reaped: pid_t
         repeat { reaped = waitpid(-1, nil, WNOHANG) } while reaped > 0
-        return reaped < 0
+        return reaped == 0
     }
 
     /// Parents come before their children.
