@@ -44,6 +44,20 @@ import Testing
         #expect(groups.group("g")?.members.first?.subscribedTopics == topics)
     }
 
+    @Test func withoutARetentionOnlyAGroupWithoutOffsetsExpires() throws {
+        var (groups, settings) = (GroupCoordinator(limits: GroupLimits()), CoordinatorSettings())
+        (settings.archivesGroups, settings.retentionMs) = (true, .max)
+        groups.adopt(settings)
+        let offset = OffsetToCommit(partition: TopicPartition(topic: 9, partition: 0), topicName: "t", offset: 5)
+        _ = try groups.apply(.commitOffsets(OffsetCommit(group: "kept", offsets: [offset], time: 1))).get()
+        _ = try groups.apply(.commitOffsets(OffsetCommit(group: "bare", offsets: [offset], time: 1))).get()
+        _ = try groups.apply(.deleteOffsets(group: "bare", [offset.partition])).get()
+        try #require(groups.group("bare") != nil)
+        _ = try groups.apply(.tick(GroupTick(time: 1000 * GroupLimits().retentionMs))).get()
+        #expect(groups.committedOffsets(of: "kept").map(\.value) == [offset])
+        #expect(groups.group("bare") == nil)
+    }
+
     @Test(arguments: ["consumer", "connect"])
     func onlyConsumersAreDescribedWithTopics(type: String) throws {
         var bench = GroupBench()

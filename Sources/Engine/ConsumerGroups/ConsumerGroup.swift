@@ -30,8 +30,10 @@ struct ConsumerGroup: Hashable, Sendable {
 
     /// When the group needs a tick: the end of a phase or, for an empty group, the expiry of its offsets.
     func deadline(limits: GroupLimits) -> UInt64? {
-        if memberCount == 0 { return max(emptySince.after(limits.retentionMs), offsets.expiresAt) }
-        return type == .classic ? classic.deadline : consumer.deadline
+        guard memberCount == 0 else { return type == .classic ? classic.deadline : consumer.deadline }
+        let retention =
+            offsets.entries.isEmpty ? min(limits.retentionMs, limits.bareRetentionMsMax) : limits.retentionMs
+        return max(emptySince.after(retention), offsets.expiresAt)
     }
 
     func isExpired(at time: UInt64, limits: GroupLimits) -> Bool {

@@ -11,7 +11,7 @@ package struct CoordinatorSettings: Hashable, Sendable {
 
     package var sessionTimeoutMsMax: UInt32 = 1_800_000
     package var transactionTimeoutMsMax: Int32 = TransactionLimits.timeoutMsMax
-    /// How long a group without members keeps its offsets.
+    /// How long a group without members keeps its offsets; `UInt64.max` for no limit.
     package var retentionMs: UInt64 = GroupLimits().retentionMs
     /// Whether evicted transactional ids go to the ``IDArchive``. It needs feature level 9.
     package var archivesIDs: Bool = false
@@ -48,6 +48,7 @@ extension GroupLimits {
         let least = sessionTimeoutMs.lowerBound
         limits.sessionTimeoutMs = least...max(settings.sessionTimeoutMsMax, least)
         (limits.rebalanceTimeoutMsMax, limits.retentionMs) = (.max, settings.retentionMs)
+        if settings.archivesGroups { limits.bareRetentionMsMax = GroupLimits().retentionMs }
         return limits
     }
 }

@@ -36,6 +36,8 @@ public struct GroupLimits: Hashable, Sendable {
     public var rebalanceTimeoutMsMax: UInt32 = 1_800_000
     /// How long a group without members keeps its offsets, in milliseconds.
     public var retentionMs: UInt64 = 7 * 24 * 3_600 * 1_000
+    /// How long a group with neither members nor offsets stays at most, in milliseconds.
+    var bareRetentionMsMax: UInt64 = .max
     /// How long an empty classic group waits for more members after the first, in milliseconds.
     public var initialRebalanceDelayMs: UInt32 = 3_000
 

@@ -93,7 +93,9 @@ enum ConfigHandlers {
                 "group.min.session.timeout.ms", "\(GroupLimits().sessionTimeoutMs.lowerBound)", .int, from: .builtIn),
             Config("group.max.session.timeout.ms", "\(settings.sessionTimeoutMsMax)", .int, from: .brokerFile),
             Config("group.consumer.session.timeout.ms", "\(settings.consumerSessionMs)", .int, from: .brokerFile),
-            Config("offsets.retention.minutes", "\(settings.offsetRetentionMs / 60_000)", .int, from: .brokerFile),
+            Config(
+                "offsets.retention.minutes", "\(Int32(clamping: settings.offsetRetentionMs / 60_000))", .int,
+                from: .brokerFile),
             Config("transaction.partition.verification.enable", "true", .boolean, from: .builtIn),
             Config("transactional.id.expiration.ms", "\(TransactionLimits.idRetentionMs)", .int, from: .builtIn),
         ]
