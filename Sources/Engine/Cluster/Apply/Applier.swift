@@ -95,16 +95,24 @@ final class Applier {
 
     private func apply(_ entry: CommittedEntry, in group: Group) throws(StateMachineFailure) {
         guard entry.header.kind == machine.frameKind else {
-            machine.observe(entry)
+            let observed = AppliedEntry(observing: entry, by: machine)
             advance(to: entry.index)
             if entry.header.kind == .membership { try group.applyMembership(entry.payload, at: entry.index) }
-            group.proposer.answer(AppliedEntry(index: entry.index, term: entry.term, result: .success(0), answers: []))
+            answer(observed, in: group)
             return wakeWaiters()
         }
         let result = try machine.apply(entry)
         advance(to: entry.index)
-        if !group.proposer.writes.isEmpty { group.proposer.answer(AppliedEntry(entry, result: result, of: machine)) }
+        if !group.proposer.writes.isEmpty || group.id == .keyValue && context.keysObserver != nil {
+            answer(AppliedEntry(entry, result: result, of: machine), in: group)
+        }
         wakeWaiters()
+    }
+
+    /// Answers the commands of an entry that this node has proposed or forwarded.
+    private func answer(_ entry: AppliedEntry, in group: Group) {
+        group.proposer.answer(entry)
+        if group.id == .keyValue, let observer = context.keysObserver { observer(entry) }
     }
 
     private func advance(to index: LogIndex) {
@@ -138,14 +146,15 @@ final class Applier {
 
     // MARK: applying on a worker
 
-    /// Hands `first` and the following entries of the same kind to a worker.
+    /// Hands `first` and the following commands to a worker.
     private func submitEntries(from first: CommittedEntry, through target: LogIndex, in group: Group) {
         // Stop at the next awaited entry: its waiter must see the state as of that entry.
         let last = min(target, waiters.nextIndex ?? .max)
         var entries = [first]
         var bytes = first.payload.count
         var index = first.index + 1
-        while index <= last, let next = committedEntry(at: index), next.header.kind == machine.frameKind,
+        while index <= last, let next = committedEntry(at: index),
+            next.header.kind == machine.frameKind || next.isForwardMarks,
             bytes + next.payload.count <= Self.bytesPerTask
         {
             bytes += next.payload.count
@@ -162,7 +171,7 @@ final class Applier {
         isWorking = false
         for entry in outcome.applied {
             advance(to: entry.index)
-            group.proposer.answer(entry)
+            answer(entry, in: group)
         }
         if let failure = outcome.failure { throw failure }
         wakeWaiters()

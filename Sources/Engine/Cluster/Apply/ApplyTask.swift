@@ -23,6 +23,10 @@ public struct ApplyTask: @unchecked Sendable {
         let wasBehind = machine.needsBackpressure
         do throws(StateMachineFailure) {
             for entry in entries {
+                guard !entry.isForwardMarks else {
+                    outcome.applied.append(AppliedEntry(observing: entry, by: machine))
+                    continue
+                }
                 let result = try machine.apply(entry)
                 outcome.applied.append(
                     AppliedEntry(entry, result: result, of: machine))
@@ -56,6 +60,8 @@ struct AppliedEntry: Sendable {
     var answers: [Result<UInt64, RequestError>]
     /// See ``StateMachine/answerBytes``.
     var answerBytes: [[UInt8]] = []
+    /// The payload, if the entry holds ``ForwardMarks``.
+    var marks: [UInt8] = []
 }
 
 extension AppliedEntry {
@@ -64,5 +70,12 @@ extension AppliedEntry {
         self.init(
             index: entry.index, term: entry.term, result: result, answers: machine.answers,
             answerBytes: machine.answerBytes)
+    }
+
+    /// Shows `machine` an entry that is not one of its commands.
+    init(observing entry: CommittedEntry, by machine: any StateMachine) {
+        machine.observe(entry)
+        self.init(index: entry.index, term: entry.term, result: .success(0), answers: [])
+        if entry.isForwardMarks { marks = Array(entry.payload) }
     }
 }

@@ -49,7 +49,7 @@ extension ClusterHost {
     private func propose(in turn: [Group]) {
         // Proposals that waited for a leader share a write with the new leader's first entry.
         if turn.contains(where: { $0.hasNewLeader }) {
-            router.expireForwarded()
+            router.expireForwarded(dropsEntries: disks.lacksEntries)
             for group in turn where group.hasNewLeader { router.parked.retry(of: group.id) }
         }
         turn.visit { group in
@@ -128,7 +128,7 @@ extension ClusterHost {
         case .disconnected(let peer):
             liveness.noteDisconnected(peer)
             lose(peer)
-            router.giveUpForwarded(to: peer)
+            router.noteDisconnected(peer)
         case .propose(let id, let proposal): accept(proposal, for: id)
         case .read(let id, let request): accept(request.accepted(at: now, timeout: settings.requestTimeout), for: id)
         case .stored(let receipt): stored(receipt)
@@ -226,7 +226,7 @@ extension ClusterHost {
         scrubber.tick()
         // The status of dirty groups is published at the end of the turn.
         for group in sweeper.tick() where !group.slot.isDirty { _ = group.publish(observer) }
-        router.expireForwarded()
+        router.expireForwarded(dropsEntries: disks.lacksEntries)
         router.parked.retry()
         if reconciler.tick(mayYield: !handover.isUnderWay) { depart(by: now + MembershipReconciler.lastAnswersTime) }
         groups.sealIdleLogs()

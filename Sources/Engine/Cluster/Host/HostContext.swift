@@ -27,6 +27,8 @@ final class HostContext {
     private(set) var voters: [NodeID] = []
     /// The time of the current turn on the host's clock, in nanoseconds.
     private(set) var now: UInt64 = 0
+    /// Gets each applied entry of the keys while forwarded writes are open; see ``ForwardSession``.
+    var keysObserver: ((AppliedEntry) -> Void)?
     private var delayed: [(due: UInt64, body: () -> Void)] = []
     private var repairRequests: [(group: GroupID, request: RepairRequest)] = []
 

@@ -85,6 +85,9 @@ public enum FeatureLevel {
     /// messages).
     static let rebuildPermissions: UInt32 = 10
 
+    /// Writes that are forwarded in a session (tag 15 of the peers' messages). Only the receiver needs this level.
+    static let forwardSessions: UInt32 = 10
+
     /// Proposals that a third node passes on to their leader (tag 12 of the peers' messages).
     static let relays: UInt32 = 8
 

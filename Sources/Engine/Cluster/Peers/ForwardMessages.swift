@@ -1,8 +1,7 @@
 // The messages that take a proposal to its leader, and the answer back. ``PeerCodec`` encodes them.
 import Raft
 
-/// A proposal that reached a follower, on its way to the leader. It is sent again only after a "not leader" answer; a
-/// lost answer is "unknown".
+/// A proposal that reached a follower, on its way to the leader. It is sent again only if it was certainly not applied.
 struct ForwardedProposal {
     /// Unique for each start of the sending host.
     var request: UInt64
@@ -14,6 +13,8 @@ struct ForwardedProposal {
     var wantsEach: Bool = false
     /// The sender can't reach the leader, and asks the receiver to pass the proposal on once.
     var isRelayed: Bool = false
+    /// In a session, an empty payload is an inquiry; see ``ForwardSession``.
+    var session: SessionHeader?
 }
 
 struct ForwardedResult {
@@ -38,6 +39,19 @@ extension ForwardedResult {
             capacity -= answer.bytes.count
             return answer
         }
+    }
+
+    /// The answers in an entry that this node has applied itself, for the proposal at a mark.
+    init(_ mark: ForwardMarks.Mark, in entry: AppliedEntry, to proposal: Proposal) {
+        self.init(request: mark.request, result: entry.result(at: UInt64(mark.offset)), applied: entry.index)
+        guard proposal.eachCompletion != nil else { return }
+        (result, each) = (.success(0), entry.answers(from: UInt64(mark.offset), count: proposal.operations))
+    }
+
+    /// Whether the leader does not know the outcome, or could not send it.
+    var isUnknown: Bool {
+        if case .failure(.unknown) = result { return true }
+        return each?.contains { $0.result == .failure(Self.tooLarge) } ?? false
     }
 
     private static let tooLarge: RequestError = .unknown(

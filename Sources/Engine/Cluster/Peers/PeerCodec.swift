@@ -63,7 +63,7 @@ enum PeerCodec {
     private enum Tag: UInt8 {
         case raft = 1, forward = 2, forwardResult = 3, heartbeat = 4, transfer = 5, leads = 6, snapshot = 8
         case forwardForEach = 9, forwardAnswers = 10, forwardApplied = 11, relay = 12
-        case rebuildRequest = 13, rebuildAnswer = 14
+        case rebuildRequest = 13, rebuildAnswer = 14, forwardInSession = 15
     }
 
     /// The size of a node's heartbeat, and of a Raft message without frames. Both include their length.
@@ -96,6 +96,10 @@ enum PeerCodec {
 
     static func encode(_ forward: ForwardedProposal, into writer: inout ByteWriter) {
         let start = writer.reserveLength()
+        if let session = forward.session {
+            writer.write(Tag.forwardInSession.rawValue)
+            for word in [session.id, session.term, session.firstOpen] { writer.write(word) }
+        }
         writer.write((forward.isRelayed ? Tag.relay : forward.wantsEach ? .forwardForEach : .forward).rawValue)
         writer.write(forward.request)
         writer.write(forward.group.rawValue)
@@ -269,6 +273,14 @@ enum PeerCodec {
                     request: request, group: GroupID(rawValue: group), operations: operations,
                     payload: Array(body[reader.position...]), wantsEach: tag == .forwardForEach,
                     isRelayed: tag == .relay))
+        case .forwardInSession:
+            guard let id = reader.read(UInt64.self), let term = reader.read(UInt64.self),
+                let firstOpen = reader.read(UInt64.self),
+                reader.rest.first == Tag.forward.rawValue || reader.rest.first == Tag.forwardForEach.rawValue,
+                case .forward(var forward)? = decodeOne(reader.rest), forward.group == .keyValue
+            else { return nil }
+            forward.session = SessionHeader(id: id, term: term, firstOpen: firstOpen)
+            return .forward(forward)
         case .forwardResult:
             guard let request = reader.read(UInt64.self), let answer = decodeAnswer(reader.rest) else { return nil }
             return .forwardResult(ForwardedResult(request: request, result: answer.result))

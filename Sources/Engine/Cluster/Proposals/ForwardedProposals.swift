@@ -1,6 +1,6 @@
 // The proposals that this node has sent to leaders and that are not answered yet. One is sent again only if the
-// receiver returned it. When its answer is lost the outcome is "unknown", because sending it again could apply it
-// twice. Those of one group keep their order when the leader changes; see ``ForwardOrder``.
+// receiver returned it, or if its ``ForwardSession`` shows that it was not applied. Those of one group keep their order
+// when the leader changes; see ``ForwardOrder``.
 import Raft
 
 /// A proposal that was sent to a leader.
@@ -13,6 +13,15 @@ struct SentProposal {
     fileprivate var position: UInt64
     /// The time at which this node noticed that `leader` has a successor.
     fileprivate var replacedAt: UInt64?
+    /// Nil unless this node's session can settle it. Without one, a lost answer means "unknown".
+    fileprivate(set) var inSession: InSession?
+
+    struct InSession {
+        /// The time from which a missing answer counts as lost.
+        let doubtTime: UInt64
+        /// See ``ParkedProposals/rightsVersion``.
+        let rightsVersion: UInt64?
+    }
 }
 
 /// A leader's answer that waits until this node has applied the write.
@@ -47,9 +56,11 @@ struct ForwardedProposals {
     /// The ordering state of each group with unanswered proposals.
     private var orders: [GroupID: ForwardOrder] = [:]
     private var lastRequest: UInt64
+    /// See ``SessionHeader/id``.
+    let sessionID: UInt64
 
     /// - Parameter seed: request numbers count up from here; differs between starts of a node.
-    init(seed: UInt64) { lastRequest = seed }
+    init(seed: UInt64) { (lastRequest, sessionID) = (seed, seed) }
 
     var isEmpty: Bool { sent.isEmpty && held.isEmpty }
     var holdsAnswers: Bool { !held.isEmpty }
@@ -58,15 +69,42 @@ struct ForwardedProposals {
 
     func contains(where isMeant: (SentProposal) -> Bool) -> Bool { sent.contains(where: isMeant) }
 
-    /// Notes a proposal that goes to a leader. Returns the number of the request.
-    mutating func add(_ proposal: Proposal, of group: GroupID, to leader: NodeID) -> UInt64 {
-        assert(proposal.addressee != nil || !mustKeepOrder(group, leader: leader), "no write overtakes an earlier one")
+    /// The oldest proposal that is open in this node's session.
+    var oldestInSession: (leader: NodeID, doubtTime: UInt64)? {
+        for place in sent.indices {
+            if let inSession = sent[place].inSession { return (sent[place].leader, inSession.doubtTime) }
+        }
+        return nil
+    }
+
+    func firstOpenRequest(of group: GroupID) -> UInt64? {
+        sent.indices.first { sent[$0].group == group }.map { sent[$0].request }
+    }
+
+    func isInSession(request: UInt64) -> Bool {
+        sent.indices.contains { sent[$0].request == request && sent[$0].inSession != nil }
+    }
+
+    /// From now on, only the leader can answer the open proposals.
+    mutating func leaveSession() { for place in sent.indices { sent[place].inSession = nil } }
+
+    mutating func nextRequest() -> UInt64 {
         lastRequest &+= 1
+        return lastRequest
+    }
+
+    /// Notes a proposal that goes to a leader. Returns the number of the request.
+    mutating func add(
+        _ proposal: Proposal, of group: GroupID, to leader: NodeID, inSession: SentProposal.InSession? = nil
+    ) -> UInt64 {
+        assert(proposal.addressee != nil || !mustKeepOrder(group, leader: leader), "no write overtakes an earlier one")
+        let request = nextRequest()
         let position = proposal.addressee == nil ? orders[group, default: ForwardOrder(to: leader)].send() : 0
         sent.append(
             SentProposal(
-                request: lastRequest, leader: leader, group: group, proposal: proposal, position: position))
-        return lastRequest
+                request: request, leader: leader, group: group, proposal: proposal, position: position,
+                inSession: inSession))
+        return request
     }
 
     /// Removes the proposal that a leader has answered; nil if it is unknown or was given up.
@@ -81,13 +119,13 @@ struct ForwardedProposals {
     }
 
     /// Removes and returns the proposals whose leader was replaced and is overdue. A paused or partitioned leader keeps
-    /// its connection open but does not answer.
+    /// its connection open but does not answer. Proposals in the session stay, because the log will settle them.
     mutating func drainReplaced(
         now: UInt64, isOverdue: (NodeID, _ replacedAt: UInt64) -> Bool, leaderOf: (GroupID) -> NodeID?
     ) -> [SentProposal] {
         for position in sent.indices {
             let leader = leaderOf(sent[position].group)
-            let isReplaced = leader != nil && leader != sent[position].leader
+            let isReplaced = leader != nil && leader != sent[position].leader && sent[position].inSession == nil
             sent[position].replacedAt = isReplaced ? sent[position].replacedAt ?? now : nil
         }
         return drain { sent in sent.replacedAt.map { isOverdue(sent.leader, $0) } ?? false }

@@ -161,6 +161,15 @@ final class ParkedProposals: HostPart {
         retry()
     }
 
+    /// The version of the users now; nil until a user has made a request.
+    var rightsVersion: UInt64? { parkedUnder?.rights.version }
+
+    /// Whether this node may lack a change of the users.
+    func doubtsRights() -> Bool { parkedUnder?.rights.isCurrent() == false }
+
+    static let rightsChanged: RequestError = .unavailable(
+        "users or roles were changed while the write waited for a leader; try again")
+
     /// Call it before a new proposal is parked.
     private func noteRights() {
         if isEmpty, let rights = parkedUnder?.rights { parkedUnder = (rights, rights.version) }
@@ -176,7 +185,7 @@ final class ParkedProposals: HostPart {
         parkedUnder = (rights, current)
         let refused = waiting + drainAll()
         waiting = []
-        refused.fail(.unavailable("users or roles were changed while the write waited for a leader; try again"))
+        refused.fail(Self.rightsChanged)
         return true
     }
 }

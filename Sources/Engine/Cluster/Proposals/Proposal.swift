@@ -32,6 +32,8 @@ public struct Proposal: Sendable {
     /// Whether the proposal may overtake parked ones. Set for the command that raises the feature level, and for
     /// forwarded proposals, which the sending peer keeps in order.
     var isUnordered = false
+    /// Set on the leader for a write that a peer has forwarded in its session.
+    var origin: ForwardOrigin?
     /// Whether the command frees the disk space that others wait for. It overtakes them, and gets an entry of its own.
     package var freesSpace: Bool = false
     /// The node that is believed to lead the group, for a request between groups. This node needs no replica. Such a

@@ -9,7 +9,7 @@ struct ProposalBatch {
     /// The most places that the lists keep. It is small, because the groups' queues swap their lists with `proposals`.
     private static let keptMax: Int = 16
 
-    /// The next `proposalCount` proposals share this entry.
+    /// The next `proposalCount` proposals share this entry. An entry without proposals holds ``ForwardMarks``.
     struct Entry {
         let proposalCount: Int
         /// Nil if it is the payload of the only proposal.
@@ -27,9 +27,9 @@ struct ProposalBatch {
         while start < proposals.count {
             let run = start..<endOfRun(from: start)
             if run.count > 1, let payload = machine.join(run.map { command(at: $0, group) ?? proposals[$0].payload }) {
-                addEntry(of: run, payload: payload)
+                addEntry(of: run, in: group, payload: payload)
             } else {
-                for place in run { addEntry(of: place..<place + 1, payload: command(at: place, group)) }
+                for place in run { addEntry(of: place..<place + 1, in: group, payload: command(at: place, group)) }
             }
             start = run.upperBound
         }
@@ -50,7 +50,12 @@ struct ProposalBatch {
         group == .controller ? ConditionalCommand(proposals[place].payload, for: group)?.command : nil
     }
 
-    private mutating func addEntry(of run: Range<Int>, payload: consuming [UInt8]?) {
+    private mutating func addEntry(of run: Range<Int>, in group: GroupID, payload: consuming [UInt8]?) {
+        if group == .keyValue, run.contains(where: { proposals[$0].origin != nil }) {
+            let marks = ForwardMarks.encode(proposals, in: run)
+            proposed.append(ProposedEntry(kind: .noop, byteCount: UInt32(FrameHeader.byteCount + marks.count)))
+            entries.append(Entry(proposalCount: 0, payload: marks))
+        }
         let bytes = payload?.count ?? proposals[run.lowerBound].payload.count
         proposed.append(ProposedEntry(kind: .data, byteCount: UInt32(FrameHeader.byteCount + bytes)))
         entries.append(Entry(proposalCount: run.count, payload: payload))

@@ -1,6 +1,6 @@
 // Takes a proposal to its group's leader. A client's proposal normally enters the group's queue. If the turn finds
 // that another node leads, the proposal is forwarded; if it can go nowhere yet, it is parked. A forwarded proposal is
-// sent again only if the receiver has returned it, because a second copy could be applied too.
+// sent again only if it was certainly not applied, because a second copy could be applied too.
 import Raft
 
 final class ProposalRouter: HostPart {
@@ -15,6 +15,7 @@ final class ProposalRouter: HostPart {
     private let fence: FeatureFence
     let parked: ParkedProposals
     private(set) var forwarded: ForwardedProposals
+    private var session: ForwardSession
     private var batch: ProposalBatch = ProposalBatch()
     /// Makes the relays take turns, as one of them may not reach the leader either.
     private var relayCount: Int = 0
@@ -23,6 +24,7 @@ final class ProposalRouter: HostPart {
         (self.context, self.groups, self.liveness, self.fence) = (context, groups, liveness, fence)
         parked = ParkedProposals(context: context, groups: groups, fence: fence)
         forwarded = ForwardedProposals(seed: seed &* 0x9e37_79b9_7f4a_7c15)
+        session = ForwardSession(of: context.member.id)
     }
 
     /// Accepts a proposal of this node or of its clients, and starts its timeout.
@@ -110,16 +112,23 @@ final class ProposalRouter: HostPart {
         guard !mustWait, let leader = group.core.leader, leader != member.id, environment.canReach(leader),
             !liveness.peers.isInDoubt(leader, now: now)
         else { return false }
-        send(proposal, of: group.id, to: leader)
-        return true
+        guard group.id == .keyValue, fence.canRead(FeatureLevel.forwardSessions, leader) else {
+            send(proposal, of: group.id, to: leader)
+            return true
+        }
+        return sendInSession(proposal, to: leader, in: group)
     }
 
-    private func send(_ proposal: Proposal, of id: GroupID, to leader: NodeID, isRelayed: Bool = false) {
-        let request = forwarded.add(proposal, of: id, to: leader)
+    private func send(
+        _ proposal: Proposal, of id: GroupID, to leader: NodeID, isRelayed: Bool = false,
+        inSession: SentProposal.InSession? = nil
+    ) {
+        let request = forwarded.add(proposal, of: id, to: leader, inSession: inSession)
         outbox.add(
             ForwardedProposal(
                 request: request, group: id, operations: proposal.operations, payload: proposal.payload,
-                wantsEach: proposal.eachCompletion != nil, isRelayed: isRelayed),
+                wantsEach: proposal.eachCompletion != nil, isRelayed: isRelayed,
+                session: inSession.map { _ in header(firstOpen: forwarded.firstOpenRequest(of: id) ?? request) }),
             to: leader)
     }
 
@@ -127,6 +136,17 @@ final class ProposalRouter: HostPart {
     func accept(_ forward: ForwardedProposal, from peer: NodeID) {
         let inbox = inbox
         let (request, id) = (forward.request, forward.group)
+        // Only forwarded writes of keys come from clients. Proposals for other groups are the cluster's own work.
+        if id == .keyValue { outbox.noteAsking(peer, now: now) }
+        if let session = forward.session {
+            guard let group = groups[id], group.proposer.note(session, from: peer, in: group) else {
+                return outbox.add(
+                    ForwardedResult(request: request, result: .failure(.notLeader(leader: nil))), to: peer)
+            }
+            if forward.payload.isEmpty {
+                return outbox.add(ForwardedResult(request: request, result: .success(group.core.lastIndex)), to: peer)
+            }
+        }
         // Count the operations here instead of trusting the peer: the count assigns the answers of a joined entry.
         let operations = groups[forward.group]?.machine.answerCount(of: forward.payload) ?? 1
         var proposal = Proposal(payload: forward.payload, operations: operations, mayForward: false) { result in
@@ -140,11 +160,8 @@ final class ProposalRouter: HostPart {
             }
         }
         proposal.isUnordered = true
-        // Only forwarded writes of keys come from clients. Proposals for other groups are the cluster's own work.
-        if id == .keyValue {
-            proposal.arrival = now
-            outbox.noteAsking(peer, now: now)
-        }
+        proposal.origin = forward.session.map { ForwardOrigin(node: peer, request: request, session: $0) }
+        if id == .keyValue { proposal.arrival = now }
         if forward.isRelayed, let leader = context.callbacks.leaderOf(id), leader != peer {
             proposal.addressee = leader
         }
@@ -171,7 +188,12 @@ final class ProposalRouter: HostPart {
 
     /// Handles a leader's answer to a forwarded proposal.
     func finish(_ result: ForwardedResult) {
-        guard let sent = forwarded.remove(request: result.request) else { return }
+        if session.note(result) { return returnSettled() }
+        if result.isUnknown, forwarded.isInSession(request: result.request) { return doubt() }
+        if let sent = forwarded.remove(request: result.request) { finish(sent, with: result) }
+    }
+
+    private func finish(_ sent: SentProposal, with result: ForwardedResult) {
         if sent.proposal.addressee != nil {
             sent.proposal.answer(result.result)
         } else if case .failure(.notLeader) = result.result {
@@ -217,15 +239,17 @@ final class ProposalRouter: HostPart {
         }
     }
 
-    /// Answers "unknown" to the proposals that were forwarded on a connection that has ended.
-    func giveUpForwarded(to peer: NodeID) {
+    /// Settles the proposals that were forwarded on a connection that has ended, or answers them with "unknown".
+    func noteDisconnected(_ peer: NodeID) {
+        if forwarded.oldestInSession?.leader == peer { doubt() }
         let (why, newest) = ("the leader was lost before it answered", now + settings.requestTimeout)
         guard liveness.peers.isInDoubt(peer, now: now) else {
-            return giveUp(forwarded.drain { $0.leader == peer }, because: why)
+            return giveUp(forwarded.drain { $0.leader == peer && $0.inSession == nil }, because: why)
         }
         // Answers come on another connection. After a pause, the news of this one's end may overtake them.
         context.after(Self.unreadAnswersTicks * settings.tickInterval) { [unowned self] in
-            giveUp(forwarded.drain { $0.leader == peer && $0.proposal.deadline <= newest }, because: why)
+            let lost = forwarded.drain { $0.leader == peer && $0.inSession == nil && $0.proposal.deadline <= newest }
+            giveUp(lost, because: why)
         }
     }
 
@@ -243,8 +267,9 @@ final class ProposalRouter: HostPart {
 
     /// Answers "unknown" to forwarded proposals that timed out or whose leader was replaced. The second case spares the
     /// client the full timeout. A leader that is merely silent may still answer.
-    func expireForwarded() {
+    func expireForwarded(dropsEntries: (Group) -> Bool) {
         guard !forwarded.isEmpty else { return }
+        watchSession(dropsEntries: dropsEntries)
         let replaced = forwarded.drainReplaced(now: now, isOverdue: isOverdue) { groups[$0]?.core.leader }
         giveUp(replaced, because: "the leader was replaced before it answered")
         let late = forwarded.drain { $0.proposal.deadline <= now }
@@ -262,6 +287,8 @@ final class ProposalRouter: HostPart {
             return
         }
         group.proposer.requeue(again)
+        // Later writes may be parked, because they had to wait for these.
+        parked.retry(of: id)
         schedule.touch(group)
     }
 
@@ -271,5 +298,92 @@ final class ProposalRouter: HostPart {
         forwarded.drain { _ in true }.map(\.proposal).fail(.unknown(reason))
         deliverHeldAnswers(isStopping: true) { _ in false }
         forwarded.drainReturned().fail(.unavailable(reason))
+    }
+}
+
+// MARK: the session
+
+extension ProposalRouter {
+    /// The last part of a proposal's time, in which it is settled instead of being sent again.
+    private var settlingTime: UInt64 { settings.requestTimeout / 5 }
+
+    private func header(firstOpen: UInt64) -> SessionHeader {
+        SessionHeader(id: forwarded.sessionID, term: session.term, firstOpen: firstOpen)
+    }
+
+    /// Sends a write of keys; false if it must wait until the open ones are settled.
+    private func sendInSession(_ proposal: Proposal, to leader: NodeID, in group: Group) -> Bool {
+        if forwarded.oldestInSession == nil {
+            session.begin(in: group.core.term, applied: group.applier.applied)
+            if context.keysObserver == nil { context.keysObserver = { [unowned self] in search($0) } }
+        }
+        guard !session.isInDoubt, session.term == group.core.term else { return false }
+        let doubtTime = max(now + settlingTime / 2, proposal.deadline - min(proposal.deadline, settlingTime))
+        send(
+            proposal, of: group.id, to: leader,
+            inSession: SentProposal.InSession(doubtTime: doubtTime, rightsVersion: parked.rightsVersion))
+        return true
+    }
+
+    /// Answers the open writes that an applied entry holds, and returns those that it shows to be lost.
+    private func search(_ entry: AppliedEntry) {
+        guard forwarded.oldestInSession != nil else { return context.keysObserver = nil }
+        guard case .holds(let marks) = session.search(entry) else {
+            return leaveSession(because: "the node fell behind and received a snapshot")
+        }
+        for mark in marks {
+            guard let sent = forwarded.remove(request: mark.request) else { continue }
+            finish(sent, with: ForwardedResult(mark, in: entry, to: sent.proposal))
+        }
+        returnSettled()
+    }
+
+    /// Queues the open writes again, once they are known not to be applied.
+    private func returnSettled() {
+        guard session.isSettled else { return }
+        let settled = forwarded.drain { $0.inSession != nil }
+        guard !settled.isEmpty else { return }
+        for sent in settled {
+            let isLate = sent.proposal.deadline <= now + settlingTime
+            guard isLate || sent.inSession?.rightsVersion != parked.rightsVersion else {
+                release(forwarded.takeBack(sent), of: sent.group)
+                continue
+            }
+            sent.proposal.answer(
+                .failure(isLate ? .unavailable("no leader took the write in time") : ParkedProposals.rightsChanged))
+            release(forwarded.end(sent, isDone: false), of: sent.group)
+        }
+        // This node may have been cut off while a right was taken away.
+        if parked.doubtsRights(), let group = groups[.keyValue] {
+            parked.prepend(group.proposer.drainQueue(), for: group.id) { _, _ in true }
+        }
+    }
+
+    /// Begins an inquiry, because an answer of the leader may be lost.
+    private func doubt() {
+        if !session.isInDoubt { session.beginInquiry(forwarded.nextRequest()) }
+    }
+
+    /// Sends the inquiry that is due, or ends the session if this node does not get the log.
+    private func watchSession(dropsEntries: (Group) -> Bool) {
+        guard let oldest = forwarded.oldestInSession else { return }
+        guard let group = groups[.keyValue], group.halt == nil, !desired.isRemoved, !dropsEntries(group) else {
+            return leaveSession(because: "the leader was lost before it answered, and this node can't follow the log")
+        }
+        if oldest.doubtTime <= now || group.core.term != session.term { doubt() }
+        // A new leader can't answer the inquiry. But it learns that this node waits for its first entry.
+        guard let leader = group.core.leader, leader != member.id, environment.canReach(leader),
+            let request = session.dueInquiry(now: now, isUrgent: group.hasNewLeader)
+        else { return }
+        outbox.add(
+            ForwardedProposal(
+                request: request, group: group.id, operations: 0, payload: [], session: header(firstOpen: request)),
+            to: leader)
+    }
+
+    /// Leaves the open writes to the leader's answers, or answers "unknown" if those may be lost.
+    private func leaveSession(because why: String) {
+        if session.isInDoubt { giveUp(forwarded.drain { $0.inSession != nil }, because: why) }
+        forwarded.leaveSession()
     }
 }

@@ -12,6 +12,7 @@ final class Proposer {
     private(set) var queue: ProposalQueue = ProposalQueue()
     /// The commands that are in the log, and wait to be applied.
     private(set) var writes: PendingWrites = PendingWrites()
+    private var floors: SessionFloors = SessionFloors()
     private let id: GroupID
     private let log: LogPipeline
     private let context: HostContext
@@ -33,6 +34,16 @@ final class Proposer {
 
     /// Queues proposals that a leader has returned. They are older than those that wait, so they go first.
     func requeue(_ proposals: [Proposal]) { queue.putInFront(proposals) }
+
+    /// Removes all queued proposals.
+    func drainQueue() -> [Proposal] { queue.drain() }
+
+    /// Notes which writes of a peer's session may still be appended. Returns false unless this node leads in its term.
+    func note(_ session: SessionHeader, from peer: NodeID, in group: Group) -> Bool {
+        guard group.core.role == .leader, group.core.term == session.term else { return false }
+        floors.note(session, from: peer)
+        return true
+    }
 
     /// Refuses the queued commands that store data.
     func refuseGrowing(_ error: RequestError) { queue.drain(where: grows).fail(error) }
@@ -59,7 +70,7 @@ final class Proposer {
         guard group.core.role == .leader else { return queue.drain(into: &batch.proposals) }
         if !group.isTransferring { drainDue(in: group, into: &batch.proposals) }
         if batch.proposals.isEmpty { return }
-        batch.proposals.keep { !refuseUnreadable($0) && !refuseGrowth($0) }
+        batch.proposals.keep { !refuseSettled($0, in: group) && !refuseUnreadable($0) && !refuseGrowth($0) }
         let duplicates = admit(&batch.proposals, in: group)
         if batch.proposals.isEmpty { return follow(duplicates, term: group.core.term) }
         assert(
@@ -167,6 +178,13 @@ final class Proposer {
         }
     }
 
+    /// Returns a forwarded write whose sender may have concluded that it is not applied.
+    private func refuseSettled(_ proposal: Proposal, in group: Group) -> Bool {
+        guard let origin = proposal.origin, !floors.admits(origin, in: group.core.term) else { return false }
+        proposal.answer(.failure(.notLeader(leader: nil)))
+        return true
+    }
+
     /// Refuses a command that no replica could apply, because a commit can't be undone.
     private func refuseUnreadable(_ proposal: Proposal) -> Bool {
         let problem: RequestError?
@@ -207,7 +225,7 @@ final class Proposer {
         batch.proposals.withUnsafeMutableBufferPointer { $0.reverse() }
         for position in batch.entries.indices {
             let (index, next) = (first + UInt64(position), batch.proposals.count - 1)
-            let kind = batch.proposals[next].frameKind
+            let kind = batch.entries[position].proposalCount == 0 ? .noop : batch.proposals[next].frameKind
             var payload = batch.takePayload(ofEntry: position, place: next)
             if kind == nil, frameStamper == nil { machine.stamp(&payload, baseOffset: offset, term: term) }
             let records = kind == nil ? machine.recordCount(of: payload) : 0
