@@ -200,11 +200,33 @@ extension SteppedRedis {
         #expect(try redis.ask("GET a") == "\(sent + 2)")
     }
 
-    /// django-redis answers an error reply to its script with GET and SET, which loses increments.
-    @Test func aScriptThatDidNotGetThroughLooksLikeALostConnection() {
-        #expect(RESPReply(failure: .unavailable("no leader")).ofScript.bytes.starts(with: "-LOADING ".utf8))
-        let unknown = RESPReply(failure: .unknown("the leader was lost")).ofScript
-        #expect(unknown.endsConnection && unknown.bytes.isEmpty)
+    /// django-redis answers any error but LOADING with GET and SET. redis-py sends a pipeline with LOADING again.
+    @Test func onlyAScriptOutsideAPipelineIsRefusedWithLoading() throws {
+        let (redis, script) = (try SteppedRedis(), SteppedRedis.encode(["EVAL", Self.addOne, "1", "a"]))
+        try redis.ask("SET a 0 NX")
+        redis.store.failure = .unavailable("no leader")
+        redis.store.loseAnswers(true, true, false, true)
+        #expect(try redis.askAlone(script).hasPrefix("-LOADING "))
+        #expect(try redis.exchange(script).hasPrefix("-TRYAGAIN "))
+        #expect(try redis.askAlone("INCR b\r\n" + script, lines: 2).hasPrefix(":1\r\n-TRYAGAIN "))
+    }
+
+    @Test func aPipelineGoesOnBehindAScriptWhoseOutcomeIsUnknown() throws {
+        let (redis, script) = (try SteppedRedis(), SteppedRedis.encode(["EVAL", Self.addOne, "1", "a"]))
+        try redis.ask("SET a 0 NX")
+        redis.store.loseAnswers(true)
+        let answers = try redis.exchange(script + "GET a\r\n")
+        #expect(answers.hasPrefix("-UNKNOWN ") && answers.hasSuffix("\r\n$1\r\n1\r\n"))
+        #expect(try redis.ask("INCR a") == ":2")
+    }
+
+    @Test func aLibraryCannotRepeatTheWorkOfAScriptWhoseOutcomeIsUnknown() throws {
+        let (redis, script) = (try SteppedRedis(), SteppedRedis.encode(["EVAL", Self.addOne, "1", "a"]))
+        try redis.ask("SET a 0 NX")
+        redis.store.loseAnswers(true)
+        #expect(try redis.askAlone(script).hasPrefix("-UNKNOWN "))
+        #expect(try redis.askAlone("SET a 2\r\n").hasPrefix("-LOADING "))
+        #expect(try redis.ask("GET a", on: 1) == "1")
     }
 
     @Test func aWriteWaitsForOneReservationThatNobodyEndsAndNotForTheNext() throws {

@@ -372,7 +372,8 @@ import Testing
                     + "+PONG\r\n")
             let lost = try await exchange("PING\r\nSET lost 1\r\nPING\r\n", port: port).replacing(name, with: "#")
             #expect(
-                lost == "+PONG\r\n-UNKNOWN outcome unknown, the write may have been applied: the leader changed #\r\n")
+                lost == "+PONG\r\n-UNKNOWN outcome unknown, the write may have been applied: the leader changed #\r\n"
+                    + "+PONG\r\n")
             let deleted = try await exchange("SET a 1\r\nDEL a busy\r\n", port: port)
             #expect(deleted.hasPrefix("+OK\r\n-TRYAGAIN "))
         }

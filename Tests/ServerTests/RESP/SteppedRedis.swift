@@ -77,6 +77,20 @@ final class SteppedRedis {
         return answers
     }
 
+    /// Sends bytes with no command behind them, and returns the first lines of the answers.
+    func askAlone(_ text: String, lines: Int = 1) throws -> String {
+        let channel = try channel(0)
+        try channel.writeInbound(ByteBuffer(string: text))
+        var answers = ""
+        for _ in 0..<20_000 {
+            loop.run()
+            while let part = try channel.readOutbound(as: ByteBuffer.self) { answers += String(buffer: part) }
+            if answers.count(where: { $0 == "\r\n" }) >= lines { break }
+            node.run(milliseconds: 1)
+        }
+        return answers
+    }
+
     /// Sends inline commands, which `; ` separates, as one pipeline. Returns the lines of the answers, separated by
     /// spaces and without the lengths of bulk strings. It must not end inside MULTI.
     @discardableResult

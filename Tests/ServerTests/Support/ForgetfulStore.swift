@@ -7,9 +7,16 @@ import Synchronization
 final class ForgetfulStore: KeyValueBatchService {
     private let real: any KeyValueBatchService
     private let losses = Mutex<[Bool]>([])
+    private let loss = Mutex<RequestError>(.unknown("the leader was lost before it answered"))
     private let served = Atomic(0)
 
     var readsServedAtOnce: Int { served.load(ordering: .relaxed) }
+
+    /// What takes the place of a lost answer.
+    var failure: RequestError {
+        get { loss.withLock { $0 } }
+        set { loss.withLock { $0 = newValue } }
+    }
 
     init(_ real: any KeyValueBatchService) { self.real = real }
 
@@ -19,7 +26,7 @@ final class ForgetfulStore: KeyValueBatchService {
     func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {
         real.propose(runs) { [self] run, result in
             let isLost = losses.withLock { $0.isEmpty ? false : $0.removeFirst() }
-            completion(run, isLost ? .failure(.unknown("the leader was lost before it answered")) : result)
+            completion(run, isLost ? .failure(failure) : result)
         }
     }
 

@@ -41,7 +41,10 @@ struct RESPAccess {
     }
 
     /// The request itself if it may run, and else the reply that refuses it.
-    mutating func screen(_ request: RESPRequest, bytes: Int, on flow: ConnectionFlow) -> RESPRequest {
+    /// - Parameter isAlone: whether the request is not part of a pipeline.
+    mutating func screen(
+        _ request: RESPRequest, bytes: Int, on flow: ConnectionFlow, isAlone: @autoclosure () -> Bool
+    ) -> RESPRequest {
         if case .signIn(let credentials, let hello) = request {
             return authenticator.mode == .off ? Self.withoutUsers(credentials, hello) : request
         }
@@ -62,7 +65,7 @@ struct RESPAccess {
             case .transaction(.exec) where isIdentified, .transaction(.abort) where isIdentified:
                 return .transaction(.abort(reason: error.respText))
             case .transaction where isIdentified || error.reason != .unauthenticated: return request
-            case .script: return .refusal(RESPReply(error).ofScript)
+            case .script where isAlone(): return .refusal(RESPReply(error).ofLoneScript)
             default: return .refusal(RESPReply(error))
             }
         }

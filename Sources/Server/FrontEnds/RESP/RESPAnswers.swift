@@ -96,8 +96,10 @@ struct RESPAnswers {
         return true
     }
 
+    func isScript(_ tag: UInt64) -> Bool { tag != queue.next && queue.openRequest(tag)?.hasScripts == true }
+
     /// Returns the bytes to count as sent. While ``count`` is 0, a read may be answered without a place.
-    mutating func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
+    mutating func accept(_ answer: KeyAnswer, to tag: UInt64, isLoneScript: Bool) -> Int {
         var expected: Expected?
         if case .value = answer {} else if unusualCount > 0, tag != queue.next { expected = queue.openRequest(tag) }
         if let expected, expected.isNumber || expected.reply != nil { unusualCount -= 1 }
@@ -111,8 +113,8 @@ struct RESPAnswers {
         case .value(let value): put(value.map { .bulk(Array($0)) } ?? .null, for: tag)
         case .number(let number):
             put(expected?.isNumber == true ? .integer(Int(truncatingIfNeeded: number)) : .ok, for: tag)
-        case .failed(let error, let id): fail(RESPReply(failure: error, request: id), expected, for: tag)
-        case .refused(let refusal, _): fail(RESPReply(refusal), expected, for: tag)
+        case .failed(let error, let id): fail(RESPReply(failure: error, request: id), for: tag, isLoneScript)
+        case .refused(let refusal, _): fail(RESPReply(refusal), for: tag, isLoneScript)
         case .keyspace(let answer):
             let reply = RESPReply(answer, by: expected?.reply ?? RESPPlan.replyToPut)
             put(reply, for: tag)
@@ -121,8 +123,8 @@ struct RESPAnswers {
         return if case .value(let value?) = answer { value.count } else { 0 }
     }
 
-    private mutating func fail(_ reply: RESPReply, _ expected: Expected?, for tag: UInt64) {
-        put(expected?.hasScripts == true ? reply.ofScript : reply, for: tag)
+    private mutating func fail(_ reply: RESPReply, for tag: UInt64, _ isLoneScript: Bool) {
+        put(isLoneScript ? reply.ofLoneScript : reply, for: tag)
     }
 
     private mutating func put(_ reply: RESPReply, for tag: UInt64) {
@@ -144,9 +146,9 @@ struct RESPAnswers {
         isOver = reply.endsConnection
     }
 
-    /// Removes the encoded answers; nil if there are none, and more may come. Give the buffer back with ``reuse(_:)``.
+    /// Removes the encoded answers; nil if there are none. Give the buffer back with ``reuse(_:)``.
     mutating func drainOutput() -> ByteBuffer? {
-        output.readableBytes > 0 || isOver ? exchange(&output, with: ByteBuffer()) : nil
+        output.readableBytes > 0 ? exchange(&output, with: ByteBuffer()) : nil
     }
 
     /// Drops all answers, and the places of those to come.

@@ -65,6 +65,11 @@ final class RESPConnection: StreamHandler {
     /// The scripts that this pass has read in a row. They start together when it ends.
     private var unsentScripts: [ScriptGroup.Member] = []
 
+    /// The tag of the first request that the client has sent since it had all its answers.
+    private var pipelineStart: UInt64 = 0
+    /// Until when a command is refused; see ``RESPLimits/scriptFallbackTime``.
+    private var refusesUntil: NIODeadline?
+
     /// The start time of the current batch of requests, on the monotonic clock.
     private var now: UInt64 = 0
 
@@ -88,7 +93,11 @@ final class RESPConnection: StreamHandler {
 
 extension RESPConnection {
     /// Input reaches a pass only if one of its commands closes the channel.
-    func take(_ bytes: ByteBuffer) { if flow.admit(bytes), !isParsing { parser.append(bytes) } }
+    func take(_ bytes: ByteBuffer) {
+        guard flow.admit(bytes), !isParsing else { return }
+        if parser.bufferedBytes == 0, isAnswered { pipelineStart = answers.oldest }
+        parser.append(bytes)
+    }
 
     var takesInput: Bool { intake == .open }
     var isAnswered: Bool { answers.count == 0 }
@@ -169,13 +178,22 @@ extension RESPConnection {
         now = MonotonicClock.now()
         access.tryCertificate(of: flow)
         if refusedCount != nil { return refuseRequests(&parser) }
+        if refusesUntil != nil, parser.bufferedBytes > 0, let until = refusesUntil.take(),
+            let loop = flow.channel?.eventLoop, loop.now < until
+        {
+            reply(.fatal("LOADING the last script may have run; this command has not, so send it again"))
+        }
         while flow.stage == .open, intake != .suspended {
             guard flow.isWritable, answers.allowsRequest else { return false }
             if parser.bufferedBytes > 0, mayGetAtOnce, parser.consumeGets({ getAtOnce($0) }) { continue }
             let request: RESPRequest
             do {
                 guard try parser.parse() else { return true }
-                request = held.take() ?? access.screen(RESPRequest(parser), bytes: parser.argumentBytes, on: flow)
+                request =
+                    held.take()
+                    ?? access.screen(
+                        RESPRequest(parser), bytes: parser.argumentBytes, on: flow,
+                        isAlone: isAnswered && answers.oldest == pipelineStart && parser.isAtLastCommand)
             } catch {
                 reply(.fatal("ERR Protocol error: \(error.message)"))
                 return false
@@ -426,7 +444,20 @@ extension RESPConnection: KeyClient {
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         guard flow.takesAnswers else { return 0 }
         hasNewAnswers = true
-        return answers.accept(answer, to: tag)
+        var isLone = false
+        switch answer {
+        case .failed, .refused: isLone = isLoneScript(tag)
+        default: break
+        }
+        if isLone, case .failed(.unknown, _) = answer {
+            refusesUntil = flow.channel.map { $0.eventLoop.now + RESPLimits.scriptFallbackTime }
+        }
+        return answers.accept(answer, to: tag, isLoneScript: isLone)
+    }
+
+    /// Whether a request is a script that is not part of a pipeline.
+    private func isLoneScript(_ tag: UInt64) -> Bool {
+        tag == pipelineStart && answers.count == 1 && answers.isScript(tag) && !isParsing && parser.bufferedBytes == 0
     }
 
     func sendAnswers() {

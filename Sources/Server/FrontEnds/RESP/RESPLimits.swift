@@ -64,9 +64,12 @@ enum RESPLimits {
     static let timeouts: ConnectionFlow.Timeouts = ConnectionFlow.Timeouts(
         closing: .milliseconds(answerMillisecondsMax), silence: .seconds(1), linger: .seconds(1),
         lingerAtStop: .milliseconds(100))
-    /// How long a request waits for the store. Then a read gets `TRYAGAIN`, and a write gets `UNKNOWN`, which closes
-    /// the connection. Also how long a client may take to read the last answers.
+    /// How long a request waits for the store. Then a read gets `TRYAGAIN`, and a write gets `UNKNOWN`. Also how
+    /// long a client may take to read the last answers.
     static let answerMillisecondsMax: Int64 = 15_000
+    /// The time after a lone script's `UNKNOWN` in which the next command is refused. django-redis would go on at
+    /// once, and do the script's work again with GET and SET.
+    static let scriptFallbackTime: TimeAmount = .seconds(1)
     /// Bytes of answers that are collected into one write; the last value may exceed it. While the socket has not
     /// accepted this many, the server starts no requests and reads no values for the connection.
     static let outputBytesMax = 1024 * 1024

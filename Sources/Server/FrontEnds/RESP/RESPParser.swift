@@ -117,6 +117,9 @@ struct RESPParser {
         isInline ? unquoted.withUnsafeReadableBytes(body) : buffer.withUnsafeReadableBytes(body)
     }
 
+    /// Whether nothing is buffered behind the parsed command.
+    var isAtLastCommand: Bool { buffer.readableBytes == progress.offset }
+
     /// Drops the parsed command.
     mutating func consume() {
         buffer.moveReaderIndex(forwardBy: progress.offset)

@@ -27,8 +27,6 @@ enum RESPReply: Sendable {
     case fatal(String)
     /// `+OK`, after which the connection closes.
     case goodbye
-    /// No bytes; the connection closes.
-    case hangUp
     /// A whole reply in the connection's version, as a script gives it.
     case encoded([UInt8])
 
@@ -41,7 +39,7 @@ enum RESPReply: Sendable {
     /// Whether this is the connection's last answer.
     var endsConnection: Bool {
         switch self {
-        case .fatal, .goodbye, .hangUp: true
+        case .fatal, .goodbye: true
         default: false
         }
     }
@@ -79,7 +77,8 @@ enum RESPReply: Sendable {
         let message = "\(failure)" + (request.map { " (request \($0))" } ?? "")
         switch failure {
         case .notLeader, .unavailable: self = .error("TRYAGAIN \(message)")
-        case .unknown: self = .fatal("UNKNOWN \(message)")
+        // The connection stays open. Clients take its end for a reason to send the whole pipeline again.
+        case .unknown: self = .error("UNKNOWN \(message)")
         // In Redis's words, which client libraries know.
         case .invalid(.notAnInteger, IncrementRefusal.outOfRange): self.init(StepFailure.outOfRange)
         case .invalid(.notAnInteger, _): self.init(StepFailure.notAnInteger)
@@ -87,14 +86,11 @@ enum RESPReply: Sendable {
         }
     }
 
-    /// A failure as the caller of a script gets it. Some libraries take any error for "no scripts here", and go on with
-    /// commands that are not atomic. They do take these two for trouble with the connection.
-    var ofScript: RESPReply {
-        switch self {
-        case .error(let text) where text.hasPrefix("TRYAGAIN "): .error("LOADING " + text.dropFirst("TRYAGAIN ".count))
-        case .fatal: .hangUp
-        default: self
-        }
+    /// A failure of a script that is not part of a pipeline. django-redis takes an error for "no scripts here", and goes
+    /// on with commands that are not atomic, except after `LOADING`. But redis-py sends a pipeline with one again.
+    var ofLoneScript: RESPReply {
+        guard case .error(let text) = self, text.hasPrefix("TRYAGAIN ") else { return self }
+        return .error("LOADING " + text.dropFirst("TRYAGAIN ".count))
     }
 
     /// The bytes of an answer that is alike in both versions.
@@ -109,7 +105,6 @@ enum RESPReply: Sendable {
         switch self {
         case .ok, .goodbye: buffer.writeStaticString("+OK\r\n")
         case .encoded(let bytes): buffer.writeBytes(bytes)
-        case .hangUp: break
         case .pong: buffer.writeStaticString("+PONG\r\n")
         case .null: buffer.writeStaticString(version == 3 ? "_\r\n" : "$-1\r\n")
         case .bulk(let bytes): bytes.withUnsafeBytes { Self.writeBulk($0, to: &buffer) }
