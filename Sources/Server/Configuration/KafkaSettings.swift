@@ -30,7 +30,7 @@ package struct KafkaSettings: Hashable, Sendable {
         topicRetentionMs = try text(.topicRetention).flatMap { UInt64($0) }.flatMap { $0 == 0 ? nil : $0 }
         transactionTimeoutMsMax = try text(.transactionTimeoutMax).flatMap { Int32($0) } ?? transactionTimeoutMsMax
         sessionTimeoutMsMax = try text(.groupSessionMax).flatMap { UInt32($0) } ?? sessionTimeoutMsMax
-        offsetRetentionMs = try text(.groupRetention).flatMap { UInt64($0) }.map { $0 == 0 ? .max : $0 } ?? .max
+        offsetRetentionMs = try text(.groupRetention).flatMap { UInt64($0) } ?? offsetRetentionMs
         consumerSessionMs = min(
             try text(.kafkaSessionTimeout).flatMap { UInt32($0) } ?? consumerSessionMs, sessionTimeoutMsMax)
     }
@@ -64,9 +64,8 @@ extension Setting {
         "group", "session", "max", kind: .number(1000...UInt64(Int32.max), unit: "milliseconds"), standard: "1800000",
         help: "The longest session timeout that a consumer may ask for, in milliseconds; the same on all nodes.")
     static let groupRetention: Setting = Setting(
-        "group", "retention", kind: .number(0...3_153_600_000_000, unit: "milliseconds"), standard: "0",
-        help: "How long a consumer group without members keeps the offsets that it commits, in milliseconds; 0 for no "
-            + "limit; the same on all nodes.")
+        "group", "retention", kind: .number(60_000...3_153_600_000_000, unit: "milliseconds"), standard: "no limit",
+        help: "How long a consumer group without members keeps its offsets, in milliseconds; the same on all nodes.")
 
     static let ofKafka: [Setting] = [
         kafkaProtocol, kafkaCreateTopics, kafkaPartitions, kafkaSessionTimeout, topicBatchBytes, topicRetention,
