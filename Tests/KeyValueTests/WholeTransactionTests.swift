@@ -45,6 +45,24 @@ extension KeyspaceAnswer.Outcome {
         #expect(unmarked == .transaction(succeeded: true, results: [.number(5), .failed(.notAnInteger)]))
     }
 
+    @Test func belowItsLevelAFailedStepIsNoSuccess() throws {
+        let replica = try KeyspaceReplica()
+        try replica.run([.putting("ada", "10"), .putting("bob", "9.5")])
+        func checked(crediting key: String) throws -> Result<KeyspaceAnswer, RequestError> {
+            let steps: [TransactionStep] = [.increment(key: "ada".asKey, by: -5), .increment(key: key.asKey, by: 5)]
+            let request = KeyspaceRequest.transaction(KeyTransaction(then: steps).whole)
+            let outcome = try replica.perform(request.allowingParts)
+            return request.checkingWhole(KeyspaceAnswer(revision: 7, now: 0, outcome: outcome))
+        }
+        let whole = try checked(crediting: "eve").get().outcome
+        #expect(whole == .transaction(succeeded: true, results: [.number(5), .number(5)]))
+        guard case .failure(.invalid(.appliedInPart, let message)) = try checked(crediting: "bob") else {
+            Issue.record("half a transfer passed for a success")
+            return
+        }
+        #expect(message.hasPrefix("step 2 failed, but the other steps were applied at revision 7"))
+    }
+
     @Test(arguments: [false, true]) func aRangeReturnsAllThatIsDeleted(isDescending: Bool) throws {
         let replica = try replicaWithJobs()
         var query = RangeQuery(jobs)

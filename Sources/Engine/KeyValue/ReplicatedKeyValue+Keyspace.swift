@@ -118,7 +118,7 @@ extension ReplicatedKeyValue {
             switch result {
             case .success(let answers):
                 let deferred = answers.indices.filter { answers[$0].deferral != nil }
-                let results = answers.map(\.keyspaceAnswer)
+                let results = zip(requests, answers).map { $1.keyspaceAnswer.flatMap($0.checkingWhole) }
                 guard !deferred.isEmpty, deferrals < Self.deferralsMax else { return completion(results) }
                 propose(requests: deferred.map { requests[$0] }, session: session, deferrals: deferrals + 1) { later in
                     var results = results

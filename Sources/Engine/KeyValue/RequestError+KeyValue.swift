@@ -14,4 +14,6 @@ extension RequestError.Invalid {
     public static let sessionExpired = Self(rawValue: 28)
     /// The client has acknowledged this write's sequence, or the session no longer keeps its answer.
     public static let sequenceForgotten = Self(rawValue: 29)
+    /// Below `FeatureLevel.wholeTransactions`, a step has fallen short and the others were applied.
+    package static let appliedInPart: Self = Self(rawValue: 50)
 }

@@ -94,11 +94,16 @@ import Testing
         #expect(try etcd.range("k", "l").count == 0)
     }
 
-    @Test func duringAnUpgradeATransactionIsOneThatOlderMembersApplyAlike() throws {
+    @Test func duringAnUpgradeATransactionThatFallsShortIsNoSuccess() throws {
         let etcd = try SteppedEtcd(level: FeatureLevel.wholeTransactions - 1)
         for number in 0..<5 { try etcd.put("k\(number)", String(repeating: "x", count: 1_000_000)) }
-        let written: Etcdserverpb_TxnResponse = try etcd.ask(.txn, Txn(then: [.reading("k", "l"), .putting("z")]))
-        #expect(written.responses[0].responseRange.more && written.responses[0].responseRange.kvs.count == 4)
+        let fits: Etcdserverpb_TxnResponse = try etcd.ask(.txn, Txn(then: [.reading("k0", "k2"), .putting("y")]))
+        #expect(fits.responses[0].responseRange.keyTexts == ["k0", "k1"])
+        let onlyReads = Txn(then: [.reading("k", "l")], else: [.putting("z")])
+        #expect(try etcd.failure(.txn, onlyReads)?.code == .resourceExhausted)
+        let failure = try #require(try etcd.failure(.txn, Txn(then: [.nesting([.reading("k", "l")]), .putting("z")])))
+        #expect(failure.code == .internalError && failure.message.contains("the other steps were applied"))
+        #expect(try etcd.range("z").count == 1)
     }
 
     @Test func largeRequestsThatWaitAreBoundedAndSmallOnesPass() throws {

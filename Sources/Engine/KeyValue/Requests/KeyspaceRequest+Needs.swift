@@ -1,6 +1,6 @@
 // Tells what a request needs: the log, the order of keys, reads of the store, memory, permissions. Both branches of a
 // transaction count, because nobody knows which one will run.
-import Cluster
+package import Cluster
 
 /// The keys that a request may reveal and change, in whatever database.
 package struct KeyAccesses: Hashable, Sendable {
@@ -45,6 +45,25 @@ extension KeyspaceRequest {
         guard case .transaction(var transaction) = self else { return self }
         transaction.isWhole = false
         return .transaction(transaction)
+    }
+
+    /// Checks the answer that ``allowingParts`` got. One with a failed step or a cut range is never a success.
+    package func checkingWhole(_ answer: KeyspaceAnswer) -> Result<KeyspaceAnswer, RequestError> {
+        guard case .transaction(let transaction) = self, transaction.isWhole,
+            case .transaction(let succeeded, let results) = answer.outcome,
+            let shortfall = transaction.shortfall(succeeded, results)
+        else { return .success(answer) }
+        let ran = KeyTransaction(then: succeeded ? transaction.success : transaction.failure)
+        guard ran.contains(step: { $0.canWrite }) else {
+            let refusal = KeyspaceRefusal.tooLarge("\(shortfall); give it a limit")
+            return .success(KeyspaceAnswer(revision: answer.revision, now: answer.now, outcome: .refused(refusal)))
+        }
+        return .failure(
+            .invalid(
+                .appliedInPart,
+                "\(shortfall), but the other steps were applied at revision \(answer.revision); don't send the "
+                    + "transaction again. Finish the upgrade: from feature level \(FeatureLevel.wholeTransactions) "
+                    + "on, such a transaction changes nothing"))
     }
 
     /// Whether the request may delete all keys at once.
@@ -107,6 +126,21 @@ extension KeyTransaction {
         var transaction = self
         transaction.isWhole = contains(step: { $0.mayFallShort })
         return transaction
+    }
+
+    /// Names the first step that has failed or was cut short; nil if there is none.
+    fileprivate func shortfall(_ succeeded: Bool, _ results: [StepResult]) -> String? {
+        for (place, (step, result)) in zip(succeeded ? success : failure, results).enumerated() {
+            switch (step, result) {
+            case (_, .failed): return "step \(place + 1) failed"
+            case (.range(let query), .range(let page)) where query.isCutShort(page):
+                return "the range of step \(place + 1) was cut short"
+            case (.transaction(let nested), .transaction(let succeeded, let results)):
+                if let inner = nested.shortfall(succeeded, results) { return "inside step \(place + 1), \(inner)" }
+            default: break
+            }
+        }
+        return nil
     }
 
     /// Whether a comparison or a step matches, at any depth and in any database. Transactions are entered, not tested.

@@ -115,7 +115,8 @@ enum EtcdError {
         case .unavailable where error.isForLackOfSpace: noSpace.coded(.errorNotEnoughReplicas)
         case .unavailable: RPCError(code: .unavailable, message: "\(error)").coded(.errorNotEnoughReplicas)
         case .unknown: timedOut.coded(.errorRequestTimedOut)
-        case .storage: RPCError(code: .internalError, message: "\(error)").coded(.errorStorage)
+        case .storage, .invalid(.appliedInPart, _):
+            RPCError(code: .internalError, message: "\(error)").coded(.errorStorage)
         case .invalid(.sessionExpired, _): RPCError(code: .aborted, message: "\(error)").coded(.errorUnknownProducerID)
         case .invalid(.sequenceForgotten, _):
             RPCError(code: .aborted, message: "\(error)").coded(.errorDuplicateSequenceNumber)

@@ -42,8 +42,8 @@ package struct HTTPProblem: HTTPResponseError {
         case .invalid(.keyTooLong, _), .invalid(.valueTooLong, _): status = .contentTooLarge
         case .invalid(.sessionExpired, _): status = .gone
         case .invalid(.sequenceForgotten, _), .invalid(.notAnInteger, _): status = .conflict
+        case .storage, .invalid(.appliedInPart, _): status = .internalServerError
         case .invalid: status = .badRequest
-        case .storage: status = .internalServerError
         }
     }
 

@@ -9,12 +9,7 @@ extension EtcdMethod {
     func response(
         to request: KeyspaceRequest, _ outcome: KeyspaceAnswer.Outcome, header: EtcdResponseHeader
     ) throws(RPCError) -> [UInt8] {
-        if case .transaction(let succeeded, let results) = outcome, case .transaction(let transaction) = request {
-            // The log cuts ranges short only below `FeatureLevel.wholeTransactions`. A transaction that can write gets
-            // `more` then, because its client must learn of the write.
-            if self == .txn, transaction.hasRangeCutShort(succeeded, results), !request.canWrite {
-                throw EtcdError.rangeTooLarge
-            }
+        if case .transaction(let succeeded, let results) = outcome, case .transaction = request {
             let whole: StepResult = .transaction(succeeded: succeeded, results: results)
             let result = self == .txn ? whole : results.first ?? whole
             var writer = ProtobufWriter(capacity: result.responseBytes)
@@ -46,18 +41,5 @@ extension EtcdMethod {
         case (.done, _), (.transaction, _): break
         }
         return writer.bytes
-    }
-}
-
-extension KeyTransaction {
-    fileprivate func hasRangeCutShort(_ succeeded: Bool, _ results: [StepResult]) -> Bool {
-        zip(succeeded ? success : failure, results).contains { step, result in
-            switch (step, result) {
-            case (.range(let query), .range(let page)): query.isCutShort(page)
-            case (.transaction(let nested), .transaction(let succeeded, let results)):
-                nested.hasRangeCutShort(succeeded, results)
-            default: false
-            }
-        }
     }
 }

@@ -193,10 +193,12 @@ package final class KeyDispatcher {
                 opened.isCheckedAgain = caller.needsConfirmation(for: consistency)
                 return confirm(opened, key: .noKey, consistency, reads)
             }
+            let allowsParts = request.isWhole && reads.store.lacksWholeTransactions
+            if allowsParts { opened.keyspace = request }
             if reads.store.hasOneDatabase, case .transaction(let transaction) = request {
                 let older: KeyspaceRequest = .transaction(transaction.withOneDatabase)
                 operation = .keyspace(older.allowingParts, session: session, consistency: consistency)
-            } else if request.isWhole, reads.store.lacksWholeTransactions {
+            } else if allowsParts {
                 operation = .keyspace(request.allowingParts, session: session, consistency: consistency)
             }
         }
@@ -431,7 +433,7 @@ package final class KeyDispatcher {
 extension OpenRequest {
     /// The client's answer to a ``KeyspaceRequest`` that went through the log.
     fileprivate func answer(from applied: CommandAnswer) -> KeyAnswer {
-        switch applied.keyspaceAnswer {
+        switch applied.keyspaceAnswer.flatMap({ keyspace?.checkingWhole($0) ?? .success($0) }) {
         case .failure(let error): return .failed(error)
         case .success(let answer):
             guard request.caller.isUser, let written = keyspace,
