@@ -152,6 +152,19 @@ import Testing
         #expect(run.ranges == [0...end, 0...end, 0...end])
     }
 
+    @Test(arguments: [9, FeatureLevel.supported])
+    func aResetRemovesTheLimitOfAge(level: UInt32) throws {
+        let run = try Run(seed: 1, settings: ["retention.ms": "3600000"], featureLevel: level)
+        let reset = try TopicSettings.Change(name: "retention.ms", value: "")
+        run.leader?.node?.broker.changeTopic(TopicOracle.topic, replicationFactor: 0, settings: [reset]) { _ in }
+        run.produce(for: 2 * Self.second)
+        let end = UInt64(run.answers.acknowledged.withLock { $0.count })
+        try #require(end > 0)
+        run.cluster.skippedMilliseconds = 8 * 24 * 3_600_000
+        run.world.run(for: 20 * Self.second)
+        #expect(run.ranges == [0...end, 0...end, 0...end])
+    }
+
     @Test(arguments: 0..<6 as Range<UInt64>)
     func removedRecordsStayRemovedWhoeverRestarts(seed: UInt64) throws {
         let run = try Run(seed: seed, settings: [:])

@@ -8,9 +8,7 @@ extension ReplicatedBroker {
     public func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
-        // Members below this level would take a missing `retention.ms` for a week.
-        let meansAWeek = inbox.allows(FeatureLevel.topicPlacement) && !inbox.allows(FeatureLevel.lastingRecords)
-        let topic = topic.withRetention(orElse: defaultRetention ?? (meansAWeek ? TopicSettings.unlimited : nil))
+        let topic = topic.withRetention(orElse: defaultRetention ?? noRetention)
         if let error = check(topic) { return completion(.failure(error)) }
         if topics.record(topic.name) == nil, let error = refusalOfPartitions { return completion(.failure(error)) }
         propose(command(creating: topic), olderForm: olderForm(of: topic)) { result in
@@ -19,6 +17,12 @@ extension ReplicatedBroker {
             default: completion(result)
             }
         }
+    }
+
+    /// The value of `retention.ms` for no limit. Members below the level would take a missing one for a week.
+    private var noRetention: UInt64? {
+        let meansAWeek = inbox.allows(FeatureLevel.topicPlacement) && !inbox.allows(FeatureLevel.lastingRecords)
+        return meansAWeek ? TopicSettings.unlimited : nil
     }
 
     private func command(creating topic: NewTopic) -> ControllerCommand {
@@ -122,6 +126,9 @@ extension ReplicatedBroker: TopicAdministration {
     ) {
         if let error = checkFactor(replicationFactor, of: name) { return completion(.failure(error)) }
         find(name, completion) { [self] topic in
+            let settings = settings.map { change in
+                change.key == .retentionMilliseconds ? .init(change.key, change.value ?? noRetention) : change
+            }
             if let error = check(settings, factor: replicationFactor, of: topic) { return completion(.failure(error)) }
             func command(_ settings: [TopicSettings.Change]) -> ControllerCommand {
                 .topics(.change(id: topic.id, replicationFactor: replicationFactor, settings: settings))
