@@ -66,6 +66,11 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
     func prepareWatch(
         _ consistency: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 
+    /// Passes on an answer which says that a lease has ended, once the last of its keys is gone.
+    func finishEnd(
+        ofLease id: Int64, _ answer: KeyspaceAnswer,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void)
+
     /// This node's watches; nil if the store could not be opened.
     var watches: WatchHub? { get }
 

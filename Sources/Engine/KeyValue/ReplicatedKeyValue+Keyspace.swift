@@ -16,6 +16,8 @@ extension ReplicatedKeyValue {
     static let deferralsMax: Int = 256
     /// The total size of the expired keys that a long read proposes for deletion before it starts again.
     static let expiredBytesMax: Int = 8 << 20
+    /// The entries that one request proposes to end a lease. Then its outcome is unknown, and the keeper goes on alone.
+    private static let leaseStepsMax: Int = 256
     private static let abandoned: RequestError = .unavailable("the read did not end in time; try again, or read less")
 
     /// Performs one request by the steps of the request layer. `consistency` is for reads, `session` for writes.
@@ -31,7 +33,42 @@ extension ReplicatedKeyValue {
             }
         }
         if let problem = session?.problem { return completion(.failure(problem)) }
-        propose(requests: [request], session: session) { completion($0[0]) }
+        propose(requests: [request], session: session) { [self] results in
+            guard case .success(let answer) = results[0], let lease = request.lease(endedIn: answer) else {
+                return completion(results[0])
+            }
+            finishEnd(ofLease: lease, answer, completion: completion)
+        }
+    }
+
+    package func finishEnd(
+        ofLease id: Int64, _ answer: KeyspaceAnswer,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
+        finishEnd(ofLease: id, answer, steps: 0, completion: completion)
+    }
+
+    /// One entry deletes a bounded number of a lease's keys. This proposes the further entries, as the keeper does.
+    private func finishEnd(
+        ofLease id: Int64, _ answer: KeyspaceAnswer, steps: Int,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) {
+        let unfinished = RequestError.unknown("lease \(id) has ended, but some of its keys may be left; ask again")
+        confirm(.stale, reads: 1) { [self] applied in
+            guard case .success = applied else { return completion(.failure(unfinished)) }
+            guard let step = status.nextStep(ofLease: id) else {
+                let revision = steps == 0 ? answer.revision : status.state?.revision ?? answer.revision
+                return completion(
+                    .success(KeyspaceAnswer(revision: revision, now: answer.now, outcome: answer.outcome)))
+            }
+            guard steps < Self.leaseStepsMax else { return completion(.failure(unfinished)) }
+            let proposal = WriteRun(KeyValueCommand(action: .maintenance(step))).proposal {
+                [self] (result: Result<UInt64, RequestError>) in
+                guard case .success = result else { return completion(.failure(unfinished)) }
+                finishEnd(ofLease: id, answer, steps: steps + 1, completion: completion)
+            }
+            inbox.post(.propose(.keyValue, proposal))
+        }
     }
 
     package func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
@@ -181,7 +218,9 @@ extension ReplicatedKeyValue {
                 let now = earlier?.now ?? wallClock.now()
                 let collects = isLong && request.needsOrder && attempts <= Self.deferralsMax
                 switch try evaluate(request, on: keys, now: now, collectsExpired: collects) {
-                case .answered(let answer): completion(.success(answer))
+                case .answered(let answer):
+                    guard let lease = request.lease(endedIn: answer) else { return completion(.success(answer)) }
+                    finishEnd(ofLease: lease, answer) { completion($0.mapError(\.ofRead)) }
                 case .metExpired(let rows) where collects:
                     delete(expired: rows, orFail: completion) { [self] time in
                         read(

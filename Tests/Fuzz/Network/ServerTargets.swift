@@ -181,6 +181,11 @@ final class NoStore: KeyValueBatchService {
         completion(.success(Self.answer))
     }
 
+    func finishEnd(
+        ofLease id: Int64, _ answer: KeyspaceAnswer,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) { completion(.success(answer)) }
+
     func prepareWatch(_: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         completion(.success(()))
     }

@@ -324,6 +324,24 @@ import Testing
         #expect(try etcd.range("a").count == 0)
     }
 
+    /// The keeper stands still, so only the request itself can delete the keys that one entry leaves.
+    @Test func aRevokeIsAnsweredWhenTheLastKeyIsGone() throws {
+        let etcd = try SteppedEtcd(history: false)
+        try etcd.node.perform(.grantLease(id: 7, seconds: 600))
+        etcd.node.pollsKeeper = false
+        for part in 0..<7 {
+            let puts = (0..<10_000).map { KeyPut(key: Array("k\(part)-\($0)".utf8), value: [], lease: 7) }
+            try etcd.node.perform(puts.map(TransactionStep.put))
+        }
+        let before = try etcd.range("k", "l") { $0.countOnly = true }
+        try #require(before.count == 70_000)
+        let revoke = Etcdserverpb_LeaseRevokeRequest.with { $0.id = 7 }
+        let revoked: Etcdserverpb_LeaseRevokeResponse = try etcd.ask(.leaseRevoke, revoke)
+        let after = try etcd.range("k", "l") { $0.countOnly = true }
+        #expect(after.count == 0 && after.header.revision == revoked.header.revision)
+        #expect(revoked.header.revision > before.header.revision + 1, "the end took several steps")
+    }
+
     @Test func renewalsAreBoundedAndAnsweredInOrder() throws {
         let etcd = try SteppedEtcd()
         #expect(try etcd.failure(.leaseGrant, Etcdserverpb_LeaseGrantRequest.with { ($0.id, $0.ttl) = (5, 60) }) == nil)

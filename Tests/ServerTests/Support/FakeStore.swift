@@ -15,6 +15,11 @@ import Synchronization
 protocol PlainKeysOnly: KeyValueBatchService {}
 
 extension PlainKeysOnly {
+    func finishEnd(
+        ofLease id: Int64, _ answer: KeyspaceAnswer,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) { completion(.success(answer)) }
+
     var watches: WatchHub? { nil }
     func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
         KeyspaceAnswer(revision: 0, now: 0, outcome: .refused(request.problem ?? .invalid("this store is a fake")))

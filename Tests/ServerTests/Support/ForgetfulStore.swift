@@ -73,6 +73,11 @@ final class ForgetfulStore: KeyValueBatchService {
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
     ) { real.read(request, unless: isAbandoned, completion: completion) }
 
+    func finishEnd(
+        ofLease id: Int64, _ answer: KeyspaceAnswer,
+        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
+    ) { real.finishEnd(ofLease: id, answer, completion: completion) }
+
     func prepareWatch(
         _ consistency: ReadConsistency, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) { real.prepareWatch(consistency, completion: completion) }

@@ -113,6 +113,11 @@ package final class KeyspaceStatus: Sendable {
 
     var hasLeases: Bool { shared.withLock { !$0.leases.isEmpty } }
 
+    /// The command that deletes the next keys of a lease which is ending; nil for any other lease.
+    func nextStep(ofLease id: Int64) -> KeyMaintenance? {
+        shared.withLock { $0.leases[id] }.flatMap { $0.isEnding ? .expireLease(id: id, renewal: $0.renewal) : nil }
+    }
+
     /// The `due` rows that this node has written since it started.
     var deadlinesWritten: UInt64 { shared.withLock { $0.deadlinesWritten } }
 

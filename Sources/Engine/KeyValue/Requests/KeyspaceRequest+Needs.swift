@@ -66,6 +66,22 @@ extension KeyspaceRequest {
                     + "on, such a transaction changes nothing"))
     }
 
+    /// The lease whose end the answer may report.
+    package var namedLease: Int64? {
+        switch self {
+        case .revokeLease(let id, _), .renewLease(let id), .describeLease(let id, _): id
+        case .transaction, .grantLease, .listLeases, .compact, .setHistory: nil
+        }
+    }
+
+    /// The lease of which an answer says that it has ended.
+    package func lease(endedIn answer: KeyspaceAnswer) -> Int64? {
+        switch answer.outcome {
+        case .done, .refused(.leaseNotFound): namedLease
+        default: nil
+        }
+    }
+
     /// Whether the request may delete all keys at once.
     var mayDeleteAll: Bool {
         guard case .transaction(let transaction) = self else { return false }

@@ -186,7 +186,7 @@ package final class KeyDispatcher {
         else { return }
         if case .keyspace(let request, let session, let consistency) = operation {
             if let refusal = reads.store.refusal(of: request) { return open.answer(opened, with: .keyspace(refusal)) }
-            if !opened.isWrite || caller.isUser || request.isAdministrative {
+            if !opened.isWrite || caller.isUser || request.isAdministrative || request.namedLease != nil {
                 opened.keyspace = request
             }
             guard opened.isWrite else {
@@ -348,8 +348,8 @@ package final class KeyDispatcher {
         if let admitted {
             if deferral == nil, !sent.mayFitIfCountedOnce(after: applied, store) {
                 if case .success = applied.result { isApplied = true }
-                open.answer(
-                    admitted, with: sent.isKeyspace ? admitted.answer(from: applied) : KeyAnswer(applied.result))
+                let result = sent.isKeyspace ? admitted.answer(from: applied) : KeyAnswer(applied.result)
+                answer(admitted, with: result, store)
             } else if let order = sent.order {
                 order.takeBack(WriteOrder.Waiter(write: sent.again(encoded()), open: admitted), number: sent.number)
             } else {
@@ -359,6 +359,23 @@ package final class KeyDispatcher {
         guard let order = sent.order else { return }
         chains.end(in: order, isApplied: isApplied)
         if !order.isBusy { resumeWaiters(of: order, store) }
+    }
+
+    /// Answers a write. An answer that reports the end of a lease waits until the lease's keys are gone.
+    private func answer(_ write: OpenRequest, with result: KeyAnswer, _ store: any KeyValueBatchService) {
+        guard case .keyspace(let answer) = result, let lease = write.keyspace?.lease(endedIn: answer) else {
+            return open.answer(write, with: result)
+        }
+        let (open, waiting) = (open, RequestBatch(of: open))
+        waiting.append(write)
+        let finished = open.mailbox.callback { (result: Result<KeyspaceAnswer, RequestError>) in
+            guard let write = waiting.take(0) else { return }
+            switch result {
+            case .success(let answer): open.answer(write, with: .keyspace(answer))
+            case .failure(let error): open.answer(write, with: .failed(error))
+            }
+        }
+        store.finishEnd(ofLease: lease, answer, completion: finished)
     }
 
     // MARK: The end of a pass
