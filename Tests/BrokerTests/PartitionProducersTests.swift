@@ -206,6 +206,22 @@ import Testing
         #expect(node.offset(of: Self.batch(1, 6)) == node.log.nextOffset - 1)
     }
 
+    /// Compaction and retention both end by trimming the log.
+    @Test func aRetryIsNotWrittenAgainAfterItsBatchHasLeftTheLog() throws {
+        let node = try Node(SimulatedFileSystem(seed: 8))
+        try Self.evict(in: node)
+        _ = try node.log.beginSegment()
+        try node.write(RecordBatch.Producer())
+        try node.log.trim(before: node.log.lastIndex)
+        try #require(node.log.firstOffset > 10)
+        #expect(node.offset(of: Self.batch(1, 5)) == 10)
+        if case .refuse(.invalid(.forgottenProducer, _)) = node.admit(Self.batch(1, 4)) {
+        } else {
+            Issue.record("an earlier batch is refused for good")
+        }
+        if case .propose = node.admit(Self.batch(1, 6)) {} else { Issue.record("the next batch is welcome") }
+    }
+
     @Test func belowItsFeatureLevelTheFileHasNoEvictedProducers() throws {
         let fileSystem = SimulatedFileSystem(seed: 6)
         let node = try Node(fileSystem, level: FeatureLevel.evictedProducers - 1)
@@ -222,7 +238,8 @@ import Testing
         let searches = ProducerSearches(log: try Node(SimulatedFileSystem(seed: 7)).log, blocking: StuckExecutor()) {
             Issue.record($0)
         }
-        let question = ProducerSearches.Question(producer: Self.batch(1, 0), count: 1, offsets: 0..<1)
+        let trace = EvictedProducers.Trace(offsets: 0..<1, epoch: 0, sequence: 0, isExact: true)
+        let question = ProducerSearches.Question(producer: Self.batch(1, 0), count: 1, trace: trace)
         for _ in 0..<ProducerSearches.waitsMax {
             if case .wait = searches.answer(question) {} else { Issue.record("the batch waits at first") }
         }

@@ -106,8 +106,15 @@ import Testing
         }
         let evicted = last.filter { table.history(of: $0.key) == nil }
         try #require(evicted.count > EvictedProducers.runsMax, "runs were joined")
-        #expect(evicted.allSatisfy { table.evicted.offsets(of: $0.key)?.contains($0.value) == true })
-        #expect(table.evicted.offsets(of: 40_000) == nil)
+        #expect(evicted.allSatisfy { table.evicted.trace(of: $0.key)?.offsets.contains($0.value) == true })
+        #expect(table.evicted.trace(of: 40_000) == nil)
+        for (id, offset) in evicted {
+            let trace = try #require(table.evicted.trace(of: id))
+            let retry = Self.batch(id, 0)
+            let expected: ProducerVerdict = trace.isExact ? .duplicate(baseOffset: offset) : .forgotten(retry)
+            #expect(trace.verdict(for: retry, count: 1) == expected)
+            #expect(trace.verdict(for: Self.batch(id, 1), count: 1) == .write)
+        }
         #expect(ProducerTable(encoded: table.encoded(for: Self.group), for: Self.group) == table)
     }
 
@@ -189,11 +196,12 @@ import Testing
 
     @Test func evictedProducersHaveTheBytesOfTheDocument() {
         var evicted = EvictedProducers()
-        evicted.insert(7, lastBatch: 4..<6)
+        evicted.insert(7, ProducerHistory(epoch: 2, batches: [.init(firstSequence: 5, count: 2, baseOffset: 4)]))
         let table = ProducerTable(endOffset: 9, transactions: TransactionTable(), evicted: evicted)
         let bytes = table.encoded(for: Self.group)
         let run: [UInt8] = [7, 7, 4, 6].flatMap { (first: UInt8) -> [UInt8] in [first, 0, 0, 0, 0, 0, 0, 0] }
         #expect(bytes[8] == 3 && Array(bytes[28..<32]) == [1, 0, 0, 0] && Array(bytes[32..<64]) == run)
+        #expect(Array(bytes[64..<71]) == [2, 0, 5, 0, 0, 0, 1])
         #expect(ProducerTable(encoded: bytes, for: Self.group) == table)
     }
 

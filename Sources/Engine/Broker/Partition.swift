@@ -308,9 +308,9 @@ extension Partition {
         }
     }
 
-    /// See ``EvictedProducers/offsets(of:)``.
-    func offsets(ofEvicted producer: Int64) -> Range<UInt64>? {
-        state.withLock { $0.producers.evicted.offsets(of: producer) }
+    /// See ``EvictedProducers/trace(of:)``.
+    func trace(ofEvicted producer: Int64) -> EvictedProducers.Trace? {
+        state.withLock { $0.producers.evicted.trace(of: producer) }
     }
 
     /// Producers that are remembered; 0 until the table was read.

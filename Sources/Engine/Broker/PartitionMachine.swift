@@ -102,12 +102,14 @@ public final class PartitionMachine: StateMachine, FrameStamper {
         if case .marker(let marker) = role { return admit(marker, at: place) }
         let count = recordCount(of: payload)
         var verdict = known?.verdict(for: producer, count: count) ?? .write
-        if known?.mayLack(producer) ?? true, let offsets = partition.offsets(ofEvicted: producer.id) {
-            switch files.searches.answer(ProducerSearches.Question(producer: producer, count: count, offsets: offsets))
-            {
+        if known?.mayLack(producer) ?? true, let trace = partition.trace(ofEvicted: producer.id) {
+            switch files.searches.answer(ProducerSearches.Question(producer: producer, count: count, trace: trace)) {
             case .wait: return .wait
             case .failure(let error): return .answer(.failure(error))
             case .verdict(.refuse(let error)) where known == nil: return .refuse(error)
+            // After the refusal of a gap, clients would send the batch again in a new epoch.
+            case .verdict(.refuse(.invalid(.forgottenProducer, let why))):
+                return .refuse(.invalid(.forgottenProducer, why))
             case .verdict(.duplicate(let baseOffset)): verdict = .duplicate(baseOffset: baseOffset)
             // What the producer has written since its eviction decides.
             case .verdict: break

@@ -40,4 +40,6 @@ extension RequestError.Invalid {
     package static let tooManyTransactions: Self = Self(rawValue: 43)
     /// A record's time is further from the leader's clock than its topic allows.
     package static let invalidTimestamp: Self = Self(rawValue: 45)
+    /// An evicted producer's batch may have been written before, and the log no longer tells.
+    package static let forgottenProducer: Self = Self(rawValue: 51)
 }

@@ -1,22 +1,54 @@
-// Says where the log has the last batch of each producer that has left the producer table. The index may name a range
-// for a producer that never wrote. It must never miss an evicted producer.
+// Says where the log has the last batch of each producer that has left the producer table, and what is known if the log
+// has lost it. The index may name a range for a producer that never wrote. It must never miss an evicted producer.
 import Base
+import Records
 
 /// A sparse index from producer ids to offsets.
 struct EvictedProducers: Equatable, Sendable {
-    /// Every evicted producer among `ids` has its last batch within `offsets`.
-    private struct Run: Equatable, Sendable {
-        let ids: ClosedRange<Int64>
+    /// What is known of an evicted producer's last batch.
+    struct Trace: Hashable, Sendable {
+        /// The batch lies within these.
         let offsets: Range<UInt64>
+        /// The batch's epoch and first sequence number are at most these, compared in this order.
+        let epoch: Int16
+        let sequence: UInt32
+        /// Whether the other fields are those of the batch itself.
+        let isExact: Bool
 
-        func joined(with next: Run) -> Run {
-            let start = min(offsets.lowerBound, next.offsets.lowerBound)
-            let end = max(offsets.upperBound, next.offsets.upperBound)
-            return Run(ids: ids.lowerBound...next.ids.upperBound, offsets: start..<end)
+        fileprivate func joined(with other: Trace) -> Trace {
+            let start = min(offsets.lowerBound, other.offsets.lowerBound)
+            let end = max(offsets.upperBound, other.offsets.upperBound)
+            let later = (epoch, sequence) < (other.epoch, other.sequence) ? other : self
+            return Trace(offsets: start..<end, epoch: later.epoch, sequence: later.sequence, isExact: false)
+        }
+
+        /// Judges a batch without the log. One that may have been written before is never written.
+        func verdict(for producer: RecordBatch.Producer, count: UInt32) -> ProducerVerdict {
+            let isLater = (producer.epoch, UInt32(bitPattern: producer.baseSequence)) > (epoch, sequence)
+            if isExact {
+                let last = ProducerHistory.Batch(
+                    firstSequence: sequence, count: UInt32(clamping: offsets.count), baseOffset: offsets.lowerBound)
+                let history = ProducerHistory(epoch: epoch, batches: [last])
+                if !history.mayLack(producer) { return history.verdict(for: producer, count: count) }
+            } else if isLater {
+                return .write
+            }
+            return .forgotten(producer)
         }
     }
 
-    /// The most runs, of 32 bytes each. A full index joins neighbours, which only makes later searches longer.
+    /// The trace holds for every evicted producer among `ids`.
+    private struct Run: Equatable, Sendable {
+        let ids: ClosedRange<Int64>
+        let trace: Trace
+
+        func joined(with next: Run) -> Run {
+            Run(ids: ids.lowerBound...next.ids.upperBound, trace: trace.joined(with: next.trace))
+        }
+    }
+
+    /// The most runs, of 40 bytes each. A full index joins neighbours. That makes later searches longer, and a batch
+    /// that the log can no longer judge may be refused.
     static let runsMax: Int = 8192
 
     /// Ascending by id, without overlaps.
@@ -27,28 +59,32 @@ struct EvictedProducers: Equatable, Sendable {
     var isEmpty: Bool { runs.isEmpty }
     var memoryBytes: Int { runs.capacity * MemoryLayout<Run>.stride }
 
-    /// The offsets that hold the producer's last batch before its eviction; nil if it was never evicted.
-    func offsets(of id: Int64) -> Range<UInt64>? {
+    /// The producer's last batch before its eviction; nil if it was never evicted.
+    func trace(of id: Int64) -> Trace? {
         let place = runs.partitioningIndex { $0.ids.upperBound >= id }
-        return place < runs.count && runs[place].ids.contains(id) ? runs[place].offsets : nil
+        return place < runs.count && runs[place].ids.contains(id) ? runs[place].trace : nil
     }
 
-    mutating func insert(_ id: Int64, lastBatch: Range<UInt64>) {
+    mutating func insert(_ id: Int64, _ history: ProducerHistory) {
         // A run may split into three.
         if runs.count + 2 > Self.runsMax { joinNeighbours() }
         let place = runs.partitioningIndex { $0.ids.upperBound >= id }
-        let own = Run(ids: id...id, offsets: lastBatch)
+        let last = history.newest
+        let offsets = last.baseOffset..<last.baseOffset + UInt64(last.count)
+        let own = Run(
+            ids: id...id,
+            trace: Trace(offsets: offsets, epoch: history.epoch, sequence: last.firstSequence, isExact: true))
         guard place < runs.count, runs[place].ids.contains(id) else { return runs.insert(own, at: place) }
         let old = runs[place]
         var parts = [own]
-        if old.ids.lowerBound < id { parts.insert(Run(ids: old.ids.lowerBound...id - 1, offsets: old.offsets), at: 0) }
-        if id < old.ids.upperBound { parts.append(Run(ids: id + 1...old.ids.upperBound, offsets: old.offsets)) }
+        if old.ids.lowerBound < id { parts.insert(Run(ids: old.ids.lowerBound...id - 1, trace: old.trace), at: 0) }
+        if id < old.ids.upperBound { parts.append(Run(ids: id + 1...old.ids.upperBound, trace: old.trace)) }
         runs.replaceSubrange(place...place, with: parts)
     }
 
     /// Joins the pairs that together span the fewest offsets. That frees at least an eighth of the runs.
     private mutating func joinNeighbours() {
-        let widths = zip(runs, runs.dropFirst()).map { $0.joined(with: $1).offsets.count }
+        let widths = zip(runs, runs.dropFirst()).map { $0.joined(with: $1).trace.offsets.count }
         let widest = widths.sorted()[widths.count / 4]
         var joined: [Run] = []
         var place = 0
@@ -68,8 +104,11 @@ struct EvictedProducers: Equatable, Sendable {
         for run in runs {
             writer.write(run.ids.lowerBound)
             writer.write(run.ids.upperBound)
-            writer.write(run.offsets.lowerBound)
-            writer.write(run.offsets.upperBound)
+            writer.write(run.trace.offsets.lowerBound)
+            writer.write(run.trace.offsets.upperBound)
+            writer.write(run.trace.epoch)
+            writer.write(run.trace.sequence)
+            writer.write(UInt8(run.trace.isExact ? 1 : 0))
         }
     }
 
@@ -79,9 +118,12 @@ struct EvictedProducers: Equatable, Sendable {
         for _ in 0..<count {
             guard let first = reader.read(Int64.self), let last = reader.read(Int64.self),
                 let start = reader.read(UInt64.self), let end = reader.read(UInt64.self),
+                let epoch = reader.read(Int16.self), let sequence = reader.read(UInt32.self),
+                let exact = reader.read(UInt8.self), exact <= 1,
                 first > runs.last?.ids.upperBound ?? -1, first <= last, start < end, end <= endOffset
             else { return nil }
-            runs.append(Run(ids: first...last, offsets: start..<end))
+            let trace = Trace(offsets: start..<end, epoch: epoch, sequence: sequence, isExact: exact == 1)
+            runs.append(Run(ids: first...last, trace: trace))
         }
     }
 }

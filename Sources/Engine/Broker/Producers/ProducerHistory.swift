@@ -12,6 +12,15 @@ public enum ProducerVerdict: Hashable, Sendable {
     case duplicate(baseOffset: UInt64)
     /// The batch has a stale epoch or a wrong sequence number.
     case refuse(RequestError)
+
+    /// The refusal of a batch that may be among the records which the log has lost. Kafka's clients don't resend it.
+    static func forgotten(_ producer: RecordBatch.Producer) -> Self {
+        .refuse(
+            .invalid(
+                .forgottenProducer,
+                "producer \(producer.id) may have written sequence \(producer.baseSequence) before, but those records "
+                    + "were compacted or removed; this attempt wrote nothing: go on with a new producer id"))
+    }
 }
 
 /// The newest batches of one producer, all of one epoch.

@@ -1,5 +1,6 @@
-// Judges the batches of evicted producers by reading the log. A refusal would not do: Kafka's clients answer it with a
-// new epoch, in which they store the batch again. A search must never run on the host's thread.
+// Judges the batches of evicted producers by reading the log. Refusing them as unknown would not do: Kafka's clients
+// answer that with a new epoch, in which they store the batch again. A search must never run on the host's
+// thread.
 import Cluster
 import Records
 import SegmentedLog
@@ -11,8 +12,7 @@ final class ProducerSearches: Sendable {
     struct Question: Hashable, Sendable {
         let producer: RecordBatch.Producer
         let count: UInt32
-        /// See ``EvictedProducers/offsets(of:)``.
-        let offsets: Range<UInt64>
+        let trace: EvictedProducers.Trace
     }
 
     enum Answer: Sendable {
@@ -88,15 +88,21 @@ final class ProducerSearches: Sendable {
     private typealias Found = (producer: RecordBatch.Producer, count: UInt32, baseOffset: UInt64)
 
     /// Reads backwards in growing steps: first to the producer's last batch, and then on while the batch in question
-    /// may be one of the four before it.
+    /// may be one of the four before it. The trace decides if compaction or retention has taken those from the log.
     private func verdict(on question: Question) throws(SegmentedLogError) -> ProducerVerdict {
+        let offsets = question.trace.offsets
         var found: [Found] = []
         var verdict = ProducerVerdict.write
-        var (end, step): (UInt64, UInt64) = (question.offsets.upperBound, 1)
+        var (end, step): (UInt64, UInt64) = (offsets.upperBound, 1)
         while true {
             let first = log.firstOffset
-            let bottom = found.isEmpty ? max(first, question.offsets.lowerBound) : first
-            guard end > bottom else { return verdict }
+            let bottom = found.isEmpty ? max(first, offsets.lowerBound) : first
+            guard end > bottom else {
+                guard found.isEmpty ? first > offsets.lowerBound : first > 0 else { return verdict }
+                return found.isEmpty
+                    ? question.trace.verdict(for: question.producer, count: question.count)
+                    : .forgotten(question.producer)
+            }
             do throws(SegmentedLogError) {
                 let read = try batches(of: question.producer.id, in: end - min(step, end - bottom)..<end)
                 (found, end) = (Array((read.found + found).suffix(ProducerHistory.batchesMax)), read.start)
@@ -104,7 +110,7 @@ final class ProducerSearches: Sendable {
                 // Retention may have taken away the segment that was just being read.
                 if log.firstOffset == first { throw error }
             }
-            step = min(2 * step, question.offsets.upperBound)
+            step = min(2 * step, offsets.upperBound)
             guard let oldest = found.first else { continue }
             var history = ProducerHistory(oldest.producer, count: oldest.count, at: oldest.baseOffset)
             for batch in found.dropFirst() { history.append(batch.producer, count: batch.count, at: batch.baseOffset) }

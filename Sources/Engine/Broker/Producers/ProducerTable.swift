@@ -111,8 +111,7 @@ public struct ProducerTable: Sendable {
         } else {
             place = evictable
             Eviction.producer.count()
-            let last = slots[place].history.newest
-            evicted.insert(slots[place].id, lastBatch: last.baseOffset..<last.baseOffset + UInt64(last.count))
+            evicted.insert(slots[place].id, slots[place].history)
             unlink(place)
             slotByID[slots[place].id] = nil
             slots[place].id = id

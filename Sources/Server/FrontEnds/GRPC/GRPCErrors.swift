@@ -39,7 +39,7 @@ extension RequestError {
             case .corruptBatch: .errorCorruptMessage
             case .batchTooLarge, .valueTooLong, .keyTooLong: .errorMessageTooLarge
             case .offsetOutOfRange: .errorOffsetOutOfRange
-            case .sessionExpired: .errorUnknownProducerID
+            case .sessionExpired, .forgottenProducer: .errorUnknownProducerID
             case .sequenceForgotten, .duplicateSequence: .errorDuplicateSequenceNumber
             case .outOfOrderSequence: .errorOutOfOrderSequenceNumber
             case .staleProducerEpoch: .errorInvalidProducerEpoch
