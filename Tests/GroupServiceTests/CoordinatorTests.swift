@@ -124,6 +124,18 @@ extension Bench {
         #expect(try bench.archivedRecords == 2 * (TransactionLimits.evictedIDs - 1))
     }
 
+    @Test(arguments: StorageEngineKind.allCases)
+    func archivedIDsAreListedOrRefused(kind: StorageEngineKind) throws {
+        let bench = try Bench(kind: kind)
+        _ = try bench.commitAndEvict()
+        let (coordinator, archived) = (bench.coordinator, TransactionLimits.evictedIDs)
+        let all = try coordinator.transactionalIDs(limit: archived) { _ in true }
+        #expect(all?.count == TransactionLimits.idsMax + 1)
+        #expect(try coordinator.transactionalIDs(limit: archived - 1) { _ in true }?.count == nil)
+        let one = try coordinator.transactionalIDs(limit: 1) { $0.producer.producerID == 3 }
+        #expect(one?.map(\.producer.id) == ["job"])
+    }
+
     @Test func aNewInstanceFencesTheArchivedOne() throws {
         let bench = try Bench()
         let producer = try bench.commitAndEvict()

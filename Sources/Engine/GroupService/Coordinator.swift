@@ -210,6 +210,24 @@ public final class Coordinator: Sendable {
         }
     }
 
+    /// The transactional ids in memory and in the archive that are wanted, in no order. The archive is read without the
+    /// lock, so memory is read before and after it: an id may move either way meanwhile.
+    /// - Returns: nil if more than `limit` archived ids are wanted.
+    func transactionalIDs(
+        limit: Int, where isWanted: (TransactionalID) -> Bool
+    ) throws(StorageError) -> [TransactionalID]? {
+        let (before, time) = try locked { state in (desk.withLock { $0.transactions }, state.time) }
+        var found: [[UInt8]: TransactionalID] = [:]
+        try GroupStore.visitArchivedIDs(store) { id in
+            if before.archive.holds(id, at: time), isWanted(id) { found[Array(id.producer.id.utf8)] = id }
+            return found.count <= limit
+        }
+        guard found.count <= limit else { return nil }
+        let after = try locked { _ in desk.withLock { $0.transactions } }
+        for id in Array(before.all) + after.all { found[Array(id.producer.id.utf8)] = isWanted(id) ? id : nil }
+        return Array(found.values)
+    }
+
     // MARK: repairs and snapshots
 
     /// Moves offsets back to the ends of their partitions and raises the groups' epochs, as the entry at `position`.

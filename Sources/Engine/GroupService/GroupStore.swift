@@ -73,6 +73,22 @@ enum GroupStore {
         return id
     }
 
+    /// Calls `body` with each archived id, also those that have expired, until it returns false.
+    static func visitArchivedIDs(_ store: any KeyValueStore, _ body: (TransactionalID) -> Bool) throws(StorageError) {
+        var from = IDArchive.keys.from
+        while true {
+            let page = try store.scan(from: from, to: IDArchive.firstAgeKey, limit: pageCount)
+            for (key, value) in page {
+                guard let id = TransactionalID(record: value, name: key.dropFirst()) else {
+                    throw damage("an archived id")
+                }
+                guard body(id) else { return }
+            }
+            guard page.count == pageCount, let last = page.last else { return }
+            from = last.key + [0]
+        }
+    }
+
     /// Turns an entry's changes into one write batch.
     static func batch(_ changes: [GroupChange], time: UInt64?) throws(StorageError) -> WriteBatch {
         var batch = WriteBatch()

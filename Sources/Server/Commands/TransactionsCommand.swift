@@ -20,7 +20,7 @@ package struct TransactionsCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prints all transactional ids, with the state and the age of their transactions.")
+            abstract: "Prints the recent transactional ids, with the state and the age of their transactions.")
         @Flag(help: "Only the ids whose transaction is open or ending, the oldest first.")
         var open: Bool = false
         @Option(help: "text for a table, or json for one object a line.")

@@ -18,8 +18,11 @@ package enum TransactionLimits {
     /// The longest transactional id, in bytes. A longer one gets `INVALID_REQUEST`.
     package static let idBytesMax: Int = 512
     /// The most transactional ids that one coordinator has in memory. Beyond it, the oldest idle ids move to disk,
-    /// where they work until they expire but are not listed. Below feature level 9 they are forgotten.
+    /// where they work until they expire. Below feature level 9 they are forgotten.
     package static let idsMax: Int = 10_000
+    /// The most ids on disk that one coordinator adds to a listing, which is built in memory. A listing that wants more
+    /// gets `POLICY_VIOLATION`.
+    package static let listedIDsMax: Int = 20_000
     /// How many idle ids are evicted together when the coordinator is full, so that few new ids pay for the search.
     package static let evictedIDs: Int = 250
     /// The most transactions of one coordinator that are open, or whose markers are under way. A further one gets

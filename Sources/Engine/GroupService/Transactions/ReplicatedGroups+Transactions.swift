@@ -204,7 +204,10 @@ extension ReplicatedGroups: TransactionService {
             }
     }
 
-    package func listTransactions(completion: @escaping @Sendable (Result<TransactionListing, RequestError>) -> Void) {
+    package func listTransactions(
+        where isWanted: (@Sendable (TransactionDescription) -> Bool)?,
+        completion: @escaping @Sendable (Result<TransactionListing, RequestError>) -> Void
+    ) {
         let serving = all.filter { statuses.outage(of: $0.group) == nil }
         let led = serving.compactMap { coordinator in
             ledTerm(of: coordinator.group).map { Led(coordinator: coordinator, term: $0) }
@@ -215,19 +218,42 @@ extension ReplicatedGroups: TransactionService {
             confirm(led[position].coordinator, term: led[position].term) { done($0.mapError { _ in Self.electing }) }
         } completion: { [self] result in
             blocking.run { [self] in
-                let described = led.flatMap { led in
-                    // The copy keeps the lock free for the host's thread.
-                    let (desk, time) = led.atDesk { ($0, $1) }
-                    return desk.transactions.all.map { desk.describe($0, time: time) { _ in nil } }
-                }
-                let listing = TransactionListing(
-                    transactions: described.sorted {
-                        $0.producer.id.utf8.lexicographicallyPrecedes($1.producer.id.utf8)
-                    },
-                    coordinators: led.map(\.coordinator.number), coordinatorCount: UInt32(directory.coordinators.count))
-                completion(result.map { listing })
+                completion(result.flatMap { _ in listing(of: led, where: isWanted) })
             }
         }
+    }
+
+    /// Blocks.
+    private func listing(
+        of led: [Led], where isWanted: (@Sendable (TransactionDescription) -> Bool)?
+    ) -> Result<TransactionListing, RequestError> {
+        var described: [TransactionDescription] = []
+        for led in led {
+            // The copy keeps the lock free for the host's thread.
+            let (desk, time) = led.atDesk { ($0, $1) }
+            func describe(_ id: TransactionalID) -> TransactionDescription {
+                desk.describe(id, time: time) { _ in nil }
+            }
+            guard let isWanted else {
+                described += desk.transactions.all.map(describe)
+                continue
+            }
+            do throws(StorageError) {
+                let limit = TransactionLimits.listedIDsMax
+                guard let ids = try led.coordinator.transactionalIDs(limit: limit, where: { isWanted(describe($0)) })
+                else {
+                    let what = "idle transactional ids at a coordinator to list without a filter by state or producer"
+                    return .failure(RequestError(GroupError.limitExceeded(what, max: limit)))
+                }
+                described += ids.map(describe)
+            } catch {
+                return .failure(.storage("\(error)"))
+            }
+        }
+        return .success(
+            TransactionListing(
+                transactions: described.sorted { $0.producer.id.utf8.lexicographicallyPrecedes($1.producer.id.utf8) },
+                coordinators: led.map(\.coordinator.number), coordinatorCount: UInt32(directory.coordinators.count)))
     }
 
     package var transactionStatistics: TransactionStatistics {

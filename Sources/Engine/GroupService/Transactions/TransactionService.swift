@@ -130,7 +130,11 @@ package protocol TransactionService: AnyObject, Sendable {
         _ id: String, completion: @escaping @Sendable (Result<TransactionDescription, RequestError>) -> Void)
 
     /// Fails with `unavailable` while a coordinator on this node has no leader.
-    func listTransactions(completion: @escaping @Sendable (Result<TransactionListing, RequestError>) -> Void)
+    /// - Parameter isWanted: selects the ids, in memory and on disk. Nil lists all that are in memory, which include
+    ///   those with unfinished transactions. More than ``TransactionLimits/listedIDsMax`` on disk are refused.
+    func listTransactions(
+        where isWanted: (@Sendable (TransactionDescription) -> Bool)?,
+        completion: @escaping @Sendable (Result<TransactionListing, RequestError>) -> Void)
 
     /// Carries out a step of a backup's cut at all coordinators. Any node may be asked.
     ///

@@ -80,7 +80,7 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
         request: Strata_V1_ListTransactionsRequest, context: ServerContext
     ) async throws -> Strata_V1_ListTransactionsResponse {
         let grants = try Caller.ofCall.currentGrants()
-        let result = await transactions.call(.read) { $0.listTransactions(completion: $1) }
+        let result = await transactions.call(.read) { $0.listTransactions(where: nil, completion: $1) }
         return try .answering(result) { response, listing in
             response.transactions = listing.transactions
                 .filter { grants.allowsAnyAction(on: .group($0.producer.id)) }.map { Strata_V1_TransactionStatus($0) }

@@ -71,7 +71,8 @@ extension KafkaAPIKey {
             ]
         case .describeTransactions:
             [1: [.notCoordinator, .invalidRequest, .transactionalIDAuthorizationFailed, .transactionalIDNotFound]]
-        case .listTransactions: [0: [.coordinatorLoadInProgress, .transactionalIDAuthorizationFailed]]
+        case .listTransactions:
+            [0: [.coordinatorLoadInProgress, .transactionalIDAuthorizationFailed, .policyViolation]]
         case .createTopics: [1: .change + .layout + [.notController, .topicAlreadyExists, .invalidReplicationFactor]]
         case .deleteTopics: [1: .change + [.notController, .unknownTopicID]]
         case .createPartitions: [1: .change + .layout + [.notController]]

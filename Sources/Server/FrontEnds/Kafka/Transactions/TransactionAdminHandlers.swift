@@ -13,6 +13,9 @@ enum TransactionAdminHandlers {
     /// Kafka has two more states. A filter may name them.
     private static let states: Set<String> = Set(
         TransactionState.allCases.map(\.rawValue) + ["Dead", "PrepareEpochFence"])
+    private static let unfinishedStates: Set<String> = [
+        "Ongoing", "PrepareCommit", "PrepareAbort", "PrepareEpochFence",
+    ]
 
     static func describe(
         _ request: DescribeTransactionsRequest, _ context: KafkaContext
@@ -49,22 +52,26 @@ enum TransactionAdminHandlers {
     }
 
     static func list(_ request: ListTransactionsRequest, _ context: KafkaContext) async -> ListTransactionsResponse {
+        let (wantedStates, producerIDs) = (Set(request.states), Set(request.producerIDs))
+        let isWanted: @Sendable (TransactionDescription) -> Bool = { [duration = request.durationMs] found in
+            (wantedStates.isEmpty || wantedStates.contains(found.state.rawValue))
+                && (producerIDs.isEmpty || producerIDs.contains(found.producer.producerID))
+                && (duration < 0 || found.ageMs.map { $0 >= duration } == true)
+        }
+        // Only idle ids are on disk, so a search for unfinished transactions need not read it.
+        let wantsIdle = request.durationMs < 0 && (wantedStates.isEmpty || !wantedStates.isSubset(of: unfinishedStates))
         let result = await KafkaCalls(context, .transactionLists)
-            .read(.listTransactions) { $0.groups.listTransactions(completion: $1) }
+            .read(.listTransactions) { $0.groups.listTransactions(where: wantsIdle ? isWanted : nil, completion: $1) }
         var response = ListTransactionsResponse()
         response.errorCode = result.errorCode
         guard case .success(let listing) = result else { return response }
         response.unknownStates = request.states.filter { !states.contains($0) }.withoutRepeats { $0 }
         let grants = context.caller.grants
-        let (wantedStates, producerIDs) = (Set(request.states), Set(request.producerIDs))
-        for found in listing.transactions where grants.allowsAnyAction(on: .group(found.producer.id)) {
+        for found in listing.transactions where isWanted(found) && grants.allowsAnyAction(on: .group(found.producer.id))
+        {
             var listed = ListTransactionsResponse.Transaction()
             (listed.transactionalID, listed.producerID) = (found.producer.id, found.producer.producerID)
             listed.state = found.state.rawValue
-            guard wantedStates.isEmpty || wantedStates.contains(listed.state),
-                producerIDs.isEmpty || producerIDs.contains(listed.producerID),
-                request.durationMs < 0 || found.ageMs.map({ $0 >= request.durationMs }) == true
-            else { continue }
             response.transactions.append(listed)
         }
         return response
