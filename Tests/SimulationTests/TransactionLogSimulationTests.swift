@@ -218,6 +218,30 @@ private let (group, second) = (TransactionRun.group, TransactionRun.second)
         try run.check()
     }
 
+    /// The oldest groups have left memory, so only the store's files can bring them.
+    @Test func aSnapshotCarriesArchivedGroups() throws {
+        let run = try TransactionRun(seed: 33, speed: 20)
+        let (coordinator, away) = (run.coordinator(of: group), run.nodes[2])
+        away.crash()
+        let own = (0...).lazy.map { "g\($0)" }.filter { run.coordinator(of: $0) == coordinator }
+        let names = Array(own.prefix(GroupLimits().groupsMax + 200))
+        let offsets = [NamedOffset(topic: left.topic, partition: 0, offset: 40)]
+        for start in stride(from: 0, to: names.count, by: 200) {
+            let commits = names[start...].prefix(200).map { NamedCommit(group: $0, offsets: offsets) }
+            try run.perform(
+                SimulatedCall<Void>(target: .coordinator(group)) { node, done in
+                    node.consumerGroups.commit(commits) { results in
+                        done(results.first { (try? $0.get()) == nil } ?? .success(()))
+                    }
+                })
+        }
+        try trimCoordinator(of: group, in: run)
+        try away.start()
+        try run.make(away, lead: coordinator)
+        for name in names.prefix(20) + names.suffix(1) { #expect(try run.stableOffset(ofGroup: name) == 40) }
+        #expect(run.findLeader(of: coordinator) === away)
+    }
+
     /// The first records of an open transaction are deleted, by a request or by their age.
     @Test(arguments: [false, true], [false, true])
     func retentionCutsIntoATransaction(isByAge: Bool, commits: Bool) throws {
