@@ -28,7 +28,7 @@ final class HostContext {
     /// The time of the current turn on the host's clock, in nanoseconds.
     private(set) var now: UInt64 = 0
     /// Gets each applied entry of the keys while forwarded writes are open; see ``ForwardSession``.
-    var keysObserver: ((AppliedEntry) -> Void)?
+    private(set) var keysObserver: ((AppliedEntry) -> Void)?
     private var delayed: [(due: UInt64, body: () -> Void)] = []
     private var repairRequests: [(group: GroupID, request: RepairRequest)] = []
 
@@ -85,6 +85,8 @@ final class HostContext {
 
     /// See ``HostInbox/lagsAnswers``.
     func setLagsAnswers(_ lags: Bool) { inbox.lagsAnswers.store(lags, ordering: .sequentiallyConsistent) }
+
+    func observeKeys(with observer: ((AppliedEntry) -> Void)?) { keysObserver = observer }
 
     func beginTurn(at time: UInt64) { now = time }
 

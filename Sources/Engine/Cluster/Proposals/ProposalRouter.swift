@@ -315,7 +315,7 @@ extension ProposalRouter {
     private func sendInSession(_ proposal: Proposal, to leader: NodeID, in group: Group) -> Bool {
         if forwarded.oldestInSession == nil {
             session.begin(in: group.core.term, applied: group.applier.applied)
-            if context.keysObserver == nil { context.keysObserver = { [unowned self] in search($0) } }
+            if context.keysObserver == nil { context.observeKeys { [unowned self] in search($0) } }
         }
         guard !session.isInDoubt, session.term == group.core.term else { return false }
         let doubtTime = max(now + settlingTime / 2, proposal.deadline - min(proposal.deadline, settlingTime))
@@ -327,7 +327,7 @@ extension ProposalRouter {
 
     /// Answers the open writes that an applied entry holds, and returns those that it shows to be lost.
     private func search(_ entry: AppliedEntry) {
-        guard forwarded.oldestInSession != nil else { return context.keysObserver = nil }
+        guard forwarded.oldestInSession != nil else { return context.observeKeys(with: nil) }
         guard case .holds(let marks) = session.search(entry) else {
             return leaveSession(because: "the node fell behind and received a snapshot")
         }

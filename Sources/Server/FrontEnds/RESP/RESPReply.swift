@@ -86,8 +86,8 @@ enum RESPReply: Sendable {
         }
     }
 
-    /// A failure of a script that is not part of a pipeline. django-redis takes an error for "no scripts here", and goes
-    /// on with commands that are not atomic, except after `LOADING`. But redis-py sends a pipeline with one again.
+    /// A failure of a script that is not part of a pipeline. django-redis takes an error for "no scripts here", and
+    /// goes on with commands that are not atomic, except after `LOADING`. After that, redis-py repeats a pipeline.
     var ofLoneScript: RESPReply {
         guard case .error(let text) = self, text.hasPrefix("TRYAGAIN ") else { return self }
         return .error("LOADING " + text.dropFirst("TRYAGAIN ".count))
