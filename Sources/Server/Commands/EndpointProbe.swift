@@ -83,6 +83,16 @@ enum EndpointProbe {
         }
     }
 
+    /// Why one IP address of an endpoint accepts no connection; nil if it does.
+    static func connectionProblem(with address: ListenAddress, at host: String) async -> String? {
+        do {
+            try await connect(to: host, port: address.port).close(promise: nil)
+            return nil
+        } catch {
+            return reason(error, at: address)
+        }
+    }
+
     /// Connects to an IP address.
     private static func connect(to host: String, port: Int) async throws -> any Channel {
         try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)

@@ -59,7 +59,9 @@ final class EtcdConnection: EtcdSource {
                 } catch let error as RPCError {
                     connection.close()
                     guard error.isPassing else { throw connection.failure(error) }
-                    problem = reason(of: error, at: address, side: side)
+                    // The transport words a refused connection in several ways, depending on a race.
+                    problem =
+                        await EndpointProbe.connectionProblem(with: address, at: host) ?? reason(of: error, side: side)
                 }
             }
             problems.append("\(address): \(problem)")
@@ -223,13 +225,12 @@ final class EtcdConnection: EtcdSource {
     }
 
     /// Why the first call got no answer. The transport tells its cases apart only by their messages.
-    private static func reason(of error: RPCError, at address: ListenAddress, side: Side) -> String {
+    private static func reason(of error: RPCError, side: Side) -> String {
         var last = error
         while let cause = last.cause as? RPCError { last = cause }
         let flag = side.flagPrefix
-        if let cause = last.cause {
-            if let refusal = ClientError.tlsRefusal(cause, by: "the server") { return refusal.description }
-            if last.message.hasPrefix("Could not establish") { return EndpointProbe.reason(cause, at: address) }
+        if let cause = last.cause, let refusal = ClientError.tlsRefusal(cause, by: "the server") {
+            return refusal.description
         }
         if error.code == .deadlineExceeded { return "no answer came; check that it has a leader" }
         guard last.cause != nil || last.message.hasPrefix("The server accepted") else { return last.message }
