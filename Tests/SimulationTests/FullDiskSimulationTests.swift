@@ -114,7 +114,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [(0, 1, false), (1, 1, false), (2, 1, true), (4, 3, false), (5, 3, false), (6, 3, true)])
+    @Test(arguments: [
+        (0, 1, false), (1, 1, false), (2, 1, true), (4, 3, false), (5, 3, false), (6, 3, true), (36, 3, true),
+    ])
     func deletingKeysLeadsOut(seed: Int, nodes: Int, history: Bool) throws {
         let run = try Run(seed: UInt64(seed), disks: Array(repeating: Self.diskBytes, count: nodes), history: history)
         let count = try run.fill()

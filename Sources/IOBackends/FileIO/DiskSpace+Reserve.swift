@@ -14,6 +14,9 @@ extension DiskSpace {
     /// whose writes must not fail.
     package var scratchBytes: UInt64 { freeBytes(beyond: reserveBytes / 8) }
 
+    /// The size limit of a purge's output. Flushes may leave no scratch space, and only a purge can win it back.
+    package var purgeBytes: UInt64 { max(scratchBytes, freeBytes / 2) }
+
     /// The free bytes that remain after `bytes` more are used.
     package func freeBytes(beyond bytes: UInt64) -> UInt64 { freeBytes - min(freeBytes, bytes) }
 

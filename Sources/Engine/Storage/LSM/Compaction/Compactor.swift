@@ -262,7 +262,7 @@ struct Compactor: ~Copyable, Sendable {
 
     private mutating func visitNextTable() throws(StorageError) -> Bool {
         let (version, sequence) = (tree.current.version, versions.flushedSequence)
-        guard job == nil, let scratch = folder.diskSpace?.scratchBytes,
+        guard job == nil, let scratch = folder.diskSpace?.purgeBytes,
             SnapshotStripes(tree.snapshots.all).isSeenByAll(sequence),
             let number = round.next(in: version, sequence: sequence, scratchBytes: scratch)
         else { return false }

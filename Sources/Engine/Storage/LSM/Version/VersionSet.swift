@@ -61,7 +61,7 @@ final class VersionSet: Sendable {
     func claimSpace(_ bytes: UInt64) -> Bool {
         guard let observer = tree.options.spaceObserver, let left = space.folder.diskSpace else { return true }
         observer.note(left.using(bytes).using(UInt64(tree.memory.unwrittenBytes)))
-        return bytes <= max(left.scratchBytes, left.freeBytes / 2)
+        return bytes <= left.purgeBytes
     }
 
     /// Publishes tables of level 0 in place of the oldest memtables, and then reports the log as flushed up to `end`.
