@@ -478,13 +478,3 @@ extension RESPConnection: KeyClient {
         return true
     }
 }
-
-extension KeyOperation {
-    /// Whether the answer is the number that the change gave, and not +OK.
-    fileprivate var isAnsweredByNumber: Bool {
-        switch self {
-        case .write(.increment, _), .write(.deleteCounting, _), .openSession: true
-        case .write(.put, _), .write(.delete, _), .closeSession, .get, .keyspace: false
-        }
-    }
-}

@@ -182,3 +182,13 @@ extension RESPParser {
     /// Copies of the arguments from `start` on.
     func arguments(from start: Int) -> [[UInt8]] { (start..<argumentCount).map { argument($0) } }
 }
+
+extension KeyOperation {
+    /// Whether the answer is the number that the change gave, and not +OK.
+    var isAnsweredByNumber: Bool {
+        switch self {
+        case .write(.increment, _), .write(.deleteCounting, _), .openSession: true
+        case .write(.put, _), .write(.delete, _), .closeSession, .get, .keyspace: false
+        }
+    }
+}
