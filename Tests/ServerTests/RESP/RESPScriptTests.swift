@@ -220,6 +220,17 @@ extension SteppedRedis {
         #expect(try redis.ask("INCR a") == ":2")
     }
 
+    @Test(arguments: [false, true]) func aNodeThatStopsAnswersTheWholePipeline(isLate: Bool) throws {
+        let (redis, count) = (try SteppedRedis(), 3 * RESPLimits.pipelinedRequestsMax)
+        let pipeline = String(repeating: "INCR a\r\n", count: count)
+        let answers = try redis.stop(after: pipeline, waiting: isLate ? RESPLimits.pipelineAtStopMax : .zero)
+            .split(separator: "\r\n" as Character)
+        let applied = answers.prefix { $0.hasPrefix(":") }.count
+        #expect(answers.count == count && (applied < count) == isLate)
+        #expect(answers.dropFirst(applied).allSatisfy { $0.hasPrefix("-TRYAGAIN ") })
+        #expect(try redis.ask("GET a", on: 1) == "\(applied)")
+    }
+
     @Test func aLibraryCannotRepeatTheWorkOfAScriptWhoseOutcomeIsUnknown() throws {
         let (redis, script) = (try SteppedRedis(), SteppedRedis.encode(["EVAL", Self.addOne, "1", "a"]))
         try redis.ask("SET a 0 NX")

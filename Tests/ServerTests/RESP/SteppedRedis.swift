@@ -77,6 +77,22 @@ final class SteppedRedis {
         return answers
     }
 
+    /// Sends bytes, and stops the node at once. Returns all answers until the connection ends.
+    func stop(after text: String, waiting time: TimeAmount) throws -> String {
+        let channel = try channel(0)
+        try channel.writeInbound(ByteBuffer(string: text))
+        channel.pipeline.fireUserInboundEventTriggered(ConnectionDrain())
+        loop.advanceTime(by: time)
+        var answers = ""
+        for _ in 0..<20_000 where channel.isActive {
+            node.run(milliseconds: 1)
+            loop.run()
+            while let part = try channel.readOutbound(as: ByteBuffer.self) { answers += String(buffer: part) }
+        }
+        #expect(!channel.isActive, "the connection ends")
+        return answers
+    }
+
     /// Sends bytes with no command behind them, and returns the first lines of the answers.
     func askAlone(_ text: String, lines: Int = 1) throws -> String {
         let channel = try channel(0)

@@ -128,6 +128,14 @@ extension RESPConnection {
         transaction.reset()
     }
 
+    /// Answers the whole pipeline that has begun, because a client would send all of it again.
+    func drain() {
+        flow.channel?.eventLoop.assumeIsolated().scheduleTask(in: RESPLimits.pipelineAtStopMax) { [weak self] in
+            guard let self else { return }
+            flow.proceed { if intake == .open, refusedCount == nil { flow.finish() } else { refuseInput() } }
+        }
+    }
+
     func didSend(_ bytes: Int) { if refusedCount != nil { flow.proceedLater() } }
 
     func releaseBuffers() {
@@ -154,7 +162,8 @@ extension RESPConnection {
             guard writeAnswers(), intake != .open || hasWaitingReads || refusedCount != nil else { break }
         }
         countMemory()
-        if flow.isInputClosed, intake == .open, isAnswered, refusedCount ?? 0 == 0 { flow.end() }
+        guard flow.isInputClosed || flow.isStopping && parser.bufferedBytes == 0 else { return }
+        if intake == .open, isAnswered, refusedCount ?? 0 == 0 { flow.end() }
     }
 
     private func countMemory() {
@@ -221,7 +230,7 @@ extension RESPConnection {
             if !answers.hasLast { reply(.fatal("ERR Protocol error: \(error.message)")) }
             return false
         }
-        let message = "ERR " + InputOverflow.message
+        let message = flow.isStopping ? "TRYAGAIN the node stops; nothing was written" : "ERR " + InputOverflow.message
         while count > 0, flow.isFlushed, isAnswered, answers.allowsRequest {
             count -= 1
             reply(count == 0 && parser.bufferedBytes == 0 ? .fatal(message) : .error(message))

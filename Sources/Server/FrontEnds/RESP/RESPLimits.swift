@@ -78,4 +78,6 @@ enum RESPLimits {
     static let scarceOutputBytesMax: Int = 64 * 1024
     /// How long `close()` waits for requests in flight.
     static let shutdownMillisecondsMax: Int64 = 5000
+    /// How long a node that stops still starts the commands of a pipeline. The rest gets `TRYAGAIN`.
+    static let pipelineAtStopMax: TimeAmount = .seconds(1)
 }

@@ -9,6 +9,9 @@ where InboundIn == ByteBuffer, OutboundIn == ByteBuffer {
 
     /// Starts no request after an ``InputOverflow``, and ends the connection behind the last answer.
     func refuseInput()
+
+    /// Begins to end the connection, because the node stops.
+    func drain()
 }
 
 extension StreamHandler {
@@ -48,7 +51,7 @@ extension StreamHandler {
         case ChannelEvent.inputClosed: flow.noteInputClosed()
         case is ConnectionDrain:
             flow.noteStop()
-            flow.finish()
+            drain()
         case is InputOverflow: refuseInput()
         default: return context.fireUserInboundEventTriggered(event)
         }
@@ -65,6 +68,8 @@ extension StreamHandler {
     package var parsingHandler: (any ChannelHandler)? { self }
 
     package func refuseInput() { flow.finish() }
+
+    package func drain() { flow.finish() }
 }
 
 /// A concrete type, with which unwrapping needs no metadata at run time.
