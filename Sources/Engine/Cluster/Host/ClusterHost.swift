@@ -18,7 +18,9 @@ public final class ClusterHost: HostPart {
         public var tickInterval: UInt64 = 10_000_000
         /// How long a client's request may stay unanswered, in nanoseconds. Then it fails as unavailable, or as unknown
         /// if it may be in the log. This also bounds a stale read that waits for entries to be applied.
-        public var requestTimeout: UInt64 = 5_000_000_000
+        ///
+        /// It must stay below the 5 s after which redis-py and go-redis send a command again.
+        public var requestTimeout: UInt64 = 4_000_000_000
         /// The maximum number of proposals that wait for a leader. One more is refused as unavailable.
         public var parkedMax = 16_384
         /// The maximum bytes of the proposals that wait for a leader. A proposal beyond them is refused as unavailable.
