@@ -79,6 +79,12 @@ extension ReplicatedKeyValue {
 
     private func engineRefusal(of request: KeyspaceRequest) -> KeyspaceRefusal? {
         if request.needsOrder, store?.keepsOrder == false { return .needsOrder }
+        if request.isWhole, lacksWholeTransactions, request.mayDeleteUnread {
+            return .invalid(
+                "a transaction that reads a range and deletes one needs feature level "
+                    + "\(FeatureLevel.wholeTransactions); finish the upgrade, or ask the delete for the previous values"
+            )
+        }
         guard request.mayDeleteAll, store?.canDeleteEveryKey == false else { return nil }
         return .tooLarge("the hash log has too many keys to delete at once; delete them by name, or use the LSM engine")
     }

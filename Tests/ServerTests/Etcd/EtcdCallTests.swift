@@ -104,6 +104,9 @@ import Testing
         let failure = try #require(try etcd.failure(.txn, Txn(then: [.nesting([.reading("k", "l")]), .putting("z")])))
         #expect(failure.code == .internalError && failure.message.contains("the other steps were applied"))
         #expect(try etcd.range("z").count == 1)
+        let drain = try etcd.failure(.txn, Txn(then: [.reading("k", "l"), .deleting("k", "l")]))
+        #expect(drain?.message.contains("finish the upgrade") == true)
+        #expect(try etcd.range("k", "l") { $0.countOnly = true }.count == 5)
     }
 
     @Test func largeRequestsThatWaitAreBoundedAndSmallOnesPass() throws {

@@ -47,6 +47,16 @@ extension KeyspaceRequest {
         return .transaction(transaction)
     }
 
+    /// Whether ``allowingParts`` could delete keys that a cut range has not returned.
+    var mayDeleteUnread: Bool {
+        guard case .transaction(let transaction) = self, transaction.isWhole else { return false }
+        return transaction.contains(step: { if case .delete(let range, _, _) = $0 { range.isSpan } else { false } })
+            && transaction.contains(step: { step in
+                guard case .range(let query) = step else { return false }
+                return query.range.isSpan && query.limit != 1 && query.content != .count
+            })
+    }
+
     /// Checks the answer that ``allowingParts`` got. One with a failed step or a cut range is never a success.
     package func checkingWhole(_ answer: KeyspaceAnswer) -> Result<KeyspaceAnswer, RequestError> {
         guard case .transaction(let transaction) = self, transaction.isWhole,
