@@ -125,8 +125,8 @@ extension StoredKeyspace {
         return .lease(description)
     }
 
-    /// Answers ``KeyspaceRequest/listLeases``.
+    /// Answers ``KeyspaceRequest/listLeases``. A lease that is ending is listed until its last key is gone.
     func listLeases() throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
-        .leases(try leases().filter { !$0.isEnding }.map(\.id))
+        .leases(try leases().map(\.id))
     }
 }
