@@ -55,11 +55,11 @@ import Testing
         }
 
         /// Fills the table with new producers, and so evicts all others.
-        func crowd() throws {
+        func crowd(from firstID: Int64 = 100) throws {
             var frames = FrameBatch()
             for number in 0..<UInt64(ProducerTable.producersMax) {
                 var batch = RecordBatch(
-                    producer: RecordBatch.Producer(id: 100 + Int64(number), epoch: 0, baseSequence: 0))
+                    producer: RecordBatch.Producer(id: firstID + 2 * Int64(number), epoch: 0, baseSequence: 0))
                 batch.append(key: nil, value: [7], timestamp: 1)
                 frames.append(
                     kind: .records, index: log.lastIndex + 1 + number, term: 1, baseOffset: log.nextOffset + number,
@@ -77,9 +77,9 @@ import Testing
         }
 
         /// Returns the leader's decision on a batch. Asks again if the producer table or the log had to be read first.
-        func admit(_ producer: RecordBatch.Producer) -> Admission {
+        func admit(_ producer: RecordBatch.Producer, timestamp: Int64 = 1) -> Admission {
             var batch = RecordBatch(producer: producer)
-            batch.append(key: nil, value: [1], timestamp: 1)
+            batch.append(key: nil, value: [1], timestamp: timestamp)
             let bytes = batch.encoded()
             let first = machine.admit(bytes, at: place)
             if case .wait = first { return machine.admit(bytes, at: place) }
@@ -220,6 +220,22 @@ import Testing
             Issue.record("an earlier batch is refused for good")
         }
         if case .propose = node.admit(Self.batch(1, 6)) {} else { Issue.record("the next batch is welcome") }
+    }
+
+    @Test func aNewBatchIsWelcomeAlthoughItsProducerLiesAmongEvictedOnes() throws {
+        let node = try Node(SimulatedFileSystem(seed: 9))
+        for round in 1...3 as ClosedRange<Int64> { try node.crowd(from: round * 100_000) }
+        _ = try node.log.beginSegment()
+        try node.write(RecordBatch.Producer())
+        try node.log.trim(before: node.log.lastIndex)
+        let stranger = try #require(
+            stride(from: 100_001 as Int64, to: 101_000, by: 2).first { node.partition.trace(ofEvicted: $0) != nil })
+        let first = Self.batch(Int(stranger), 0)
+        if case .refuse(.invalid(.forgottenProducer, _)) = node.admit(first, timestamp: 1) {
+        } else {
+            Issue.record("a batch as old as the removed ones may be a retry")
+        }
+        if case .propose = node.admit(first, timestamp: 2) {} else { Issue.record("a newer batch is no retry") }
     }
 
     @Test func belowItsFeatureLevelTheFileHasNoEvictedProducers() throws {

@@ -103,7 +103,11 @@ public final class PartitionMachine: StateMachine, FrameStamper {
         let count = recordCount(of: payload)
         var verdict = known?.verdict(for: producer, count: count) ?? .write
         if known?.mayLack(producer) ?? true, let trace = partition.trace(ofEvicted: producer.id) {
-            switch files.searches.answer(ProducerSearches.Question(producer: producer, count: count, trace: trace)) {
+            // Unsafe: the bytes are read only during the call.
+            let timestamp = payload.withUnsafeBytes(RecordBatchView.maxTimestamp(ofHead:))
+            let question = ProducerSearches.Question(
+                producer: producer, count: count, trace: trace, timestamp: timestamp)
+            switch files.searches.answer(question) {
             case .wait: return .wait
             case .failure(let error): return .answer(.failure(error))
             case .verdict(.refuse(let error)) where known == nil: return .refuse(error)

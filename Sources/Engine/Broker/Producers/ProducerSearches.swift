@@ -13,6 +13,8 @@ final class ProducerSearches: Sendable {
         let producer: RecordBatch.Producer
         let count: UInt32
         let trace: EvictedProducers.Trace
+        /// The newest timestamp in the batch.
+        var timestamp: Int64 = .min
     }
 
     enum Answer: Sendable {
@@ -99,9 +101,9 @@ final class ProducerSearches: Sendable {
             let bottom = found.isEmpty ? max(first, offsets.lowerBound) : first
             guard end > bottom else {
                 guard found.isEmpty ? first > offsets.lowerBound : first > 0 else { return verdict }
-                return found.isEmpty
-                    ? question.trace.verdict(for: question.producer, count: question.count)
-                    : .forgotten(question.producer)
+                guard found.isEmpty else { return .forgotten(question.producer) }
+                if !question.trace.isExact, try isNewerThanRemoved(question.timestamp) { return .write }
+                return question.trace.verdict(for: question.producer, count: question.count)
             }
             do throws(SegmentedLogError) {
                 let read = try batches(of: question.producer.id, in: end - min(step, end - bottom)..<end)
@@ -117,6 +119,18 @@ final class ProducerSearches: Sendable {
             verdict = history.verdict(for: question.producer, count: question.count)
             guard oldest.producer.epoch == history.epoch, history.mayLack(question.producer) else { return verdict }
         }
+    }
+
+    /// Whether a batch is newer than the log's first one, or the log is empty. It is then no retry of a removed batch.
+    private func isNewerThanRemoved(_ timestamp: Int64) throws(SegmentedLogError) -> Bool {
+        let first = log.firstOffset
+        var oldest: Int64?
+        guard first < log.nextOffset else { return true }
+        try log.visitRecords(from: first, belowOffset: first + 1, payloadBytes: RecordBatchView.headerBytes) {
+            _, head in
+            oldest = RecordBatchView.maxTimestamp(ofHead: head)
+        }
+        return oldest.map { $0 < timestamp } ?? false
     }
 
     /// A producer's last batches in a range, and where the range's first batch starts.
