@@ -2,6 +2,7 @@
 // Tests/Scripts/check-redis compares the replies with Valkey's.
 import Cluster
 import KeyValue
+import NIOCore
 import SteppedNodes
 import Storage
 import StrataNode
