@@ -329,7 +329,7 @@ import Testing
 
     /// The keeper stands still, so only the request itself can delete the keys that one entry leaves.
     @Test func aRevokeIsAnsweredWhenTheLastKeyIsGone() throws {
-        let etcd = try SteppedEtcd(history: false)
+        let etcd = try SteppedEtcd()
         try etcd.node.perform(.grantLease(id: 7, seconds: 600))
         etcd.node.pollsKeeper = false
         for part in 0..<7 {
