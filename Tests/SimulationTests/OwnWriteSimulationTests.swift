@@ -99,7 +99,7 @@ import Testing
         for answer in try cluster.answers(to: 150, { keys.get(key: [1], consistency: .stale, completion: $1) }) {
             #expect(throws: RequestError.self) { try answer.get() }
         }
-        #expect((5 * Self.second..<6 * Self.second).contains(cluster.world.now - asked))
+        #expect((4 * Self.second..<5 * Self.second).contains(cluster.world.now - asked))
     }
 
     @Test func aFollowerWithAStalledDiskStillReportsSuccess() throws {
