@@ -1,12 +1,13 @@
 // What the server adds to a node: its status for probes, the store's maintenance, and the members that it stores for
 // its next start. It also has the faults of one machine that the node itself can't see.
-import Cluster
 import Raft
 import ReplicatedStore
 import SimulatedIO
 import Storage
 import StrataNode
 import Synchronization
+
+@testable import Cluster
 
 final class SimulatedServer {
     let node: SimulatedNode
@@ -32,6 +33,11 @@ final class SimulatedServer {
     var health: NodeStatus? { node.isUp && node.pausedUntil <= world.now ? status?.status() : nil }
 
     var scrubPasses: UInt64 { node.counters?.scrubPasses.load(ordering: .relaxed) ?? 0 }
+
+    /// Whether each replica was found whole since `time`, in a round or in a check. Rounds wait while checks run.
+    func hasReadAllReplicas(since time: UInt64) -> Bool {
+        node.node?.host.groups.withSnapshots.allSatisfy { $0.evidence.isWhole(since: time) } ?? false
+    }
 
     /// The snapshots that the node has installed since the last call.
     func drainSnapshots() -> Int {

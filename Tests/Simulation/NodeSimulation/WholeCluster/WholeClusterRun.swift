@@ -220,10 +220,11 @@ final class WholeClusterRun {
         guard try demand("the operator's step ends", { keeper.isIdle ? nil : judge.flaw ?? "" }) else { return false }
         // The pass under way may have begun before the damage. A restart counts from 0 again.
         let begun = site.servers.filter { nemesis.damaged.contains($0.id) }.map { ($0, $0.node.epoch, $0.scrubPasses) }
+        let repaired = world.now
         return try demand("each node serves again") {
             // The operator may have replaced one meanwhile.
             let unread = begun.filter { each in site.servers.contains { $0 === each.0 } }.first {
-                $0.scrubPasses < ($0.node.epoch == $1 ? $2 + 2 : 1)
+                $0.scrubPasses < ($0.node.epoch == $1 ? $2 + 2 : 1) && !$0.hasReadAllReplicas(since: repaired)
             }
             guard keeper.isIdle else { return "a node is not replaced" }
             return judge.outage ?? judge.leaderless ?? unread.map { "the scrub of \($0.0.name) does not end" }
