@@ -289,6 +289,8 @@ final class ProposalRouter: HostPart {
         group.proposer.requeue(again)
         // Later writes may be parked, because they had to wait for these.
         parked.retry(of: id)
+        // An applied entry may have led here, inside the group's turn.
+        if !group.proposer.queue.isEmpty { group.slot.noteMore() }
         schedule.touch(group)
     }
 
