@@ -33,8 +33,8 @@ struct InterfaceList {
     func problems(offered: Set<String>) throws -> [String] {
         let recorded = try recorded()
         let removed = """
-            Removed or changed, although \(path) promises it. Bring the old form back beside the new one and \
-            deprecate it, as Docs/Run/Compatibility.md describes:
+            Removed or changed, although \(path) lists it. If that is meant, delete the line, and give users the \
+            step that Docs/Run/Compatibility.md promises:
             """
         let added = """
             Not recorded in \(path). Run `\(Self.recordVariable)=1 Scripts/test --filter InterfaceTests` and commit \

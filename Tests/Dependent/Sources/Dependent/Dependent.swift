@@ -10,10 +10,15 @@ struct Dependent {
         let (endpoint, folder) = (CommandLine.arguments[1], CommandLine.arguments[2])
         let backend = IOBackend(.uring)
         print("backend: \(backend.reason)")
-        try (OldProgram.self as any Program.Type).run(in: folder, on: backend.fileSystem)
         let store = try StandaloneStore.open(
             directory: folder, fileSystem: backend.fileSystem, options: StandaloneOptions())
+        var batch = WriteBatch()
+        for (number, value) in ["none", "process", "power"].enumerated() {
+            try batch.put(key: Array("level \(number)".utf8), value: Array(value.utf8))
+        }
+        try store.write(batch, durability: .power)
         let entries = try store.scan(from: [], to: nil, limit: 10)
+        print("stored: \(entries.count)")
         store.close()
 
         let client = try StrataClient(endpoints: [endpoint])
