@@ -128,9 +128,8 @@ let package = Package(
         .library(
             name: "StrataEngine",
             targets: [
-                "FileIO", "PosixIO", "UringIO", "IOBackend", "SimulatedIO", "FaultyIO", "Memory", "Records",
-                "SegmentedLog", "Storage", "Raft", "Cluster", "ReplicatedStore", "KeyValue", "AccessControl", "Broker",
-                "ConsumerGroups", "GroupService", "StrataNode",
+                "FileIO", "PosixIO", "UringIO", "IOBackend", "SimulatedIO", "FaultyIO", "Memory", "SegmentedLog",
+                "Storage", "Raft",
             ]),
     ],
     dependencies: [

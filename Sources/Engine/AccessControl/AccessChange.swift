@@ -2,7 +2,7 @@
 // computes the same table.
 
 /// One change of the ``AccessTable``.
-public enum AccessChange: Hashable, Sendable {
+package enum AccessChange: Hashable, Sendable {
     /// Adds the first administrator. It succeeds once in the life of a cluster, and before any other change.
     case bootstrap(name: String, password: PasswordHash)
     /// Adds a user with existing roles. Without a password, the user needs a token or a certificate.
@@ -22,7 +22,7 @@ public enum AccessChange: Hashable, Sendable {
 
     /// Checks everything that does not depend on the table.
     /// - Throws: an error with the code ``AccessError/Code/invalid``.
-    public func validate() throws(AccessError) {
+    package func validate() throws(AccessError) {
         switch self {
         case .bootstrap(let name, let password): try Self.check(user: name, password, roles: [])
         case .addUser(let name, let password, let roles): try Self.check(user: name, password, roles: roles)

@@ -4,7 +4,7 @@ import Base
 
 extension AccessChange {
     /// The change without the controller's tag.
-    public var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var writer = ByteWriter()
         func begin(_ kind: UInt8, _ name: String) {
             writer.write(kind)
@@ -40,7 +40,7 @@ extension AccessChange {
     }
 
     /// Decodes a change; nil if it is malformed or invalid.
-    public init?(encoded bytes: ArraySlice<UInt8>) {
+    package init?(encoded bytes: ArraySlice<UInt8>) {
         var fields = FieldReader(bytes)
         guard let change = try? fields.change(), fields.isAtEnd, (try? change.validate()) != nil else { return nil }
         self = change
@@ -49,7 +49,7 @@ extension AccessChange {
 
 extension AccessTable {
     /// A table that was bootstrapped, as bytes. Equal tables have equal bytes.
-    public var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(version)
         let (roles, users) = (self.roles.filter { !$0.isBuiltIn }, self.users)
@@ -72,7 +72,7 @@ extension AccessTable {
     }
 
     /// Decodes a table; nil if it is malformed or has no administrator.
-    public init?(encoded bytes: ArraySlice<UInt8>) {
+    package init?(encoded bytes: ArraySlice<UInt8>) {
         var fields = FieldReader(bytes)
         guard let table = try? fields.table(), fields.isAtEnd else { return nil }
         self = table

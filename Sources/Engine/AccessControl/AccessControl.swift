@@ -2,7 +2,7 @@
 // a caller may do. The module does no I/O, reads no clock, and never sees a password or the secret of a token.
 
 /// Gives the front ends the users of the cluster, and changes them.
-public protocol AccessService: Sendable {
+package protocol AccessService: Sendable {
     /// The table as this node has applied it. The call takes a lock or two and copies nothing.
     /// - Returns: nil until this node knows the table. The caller must then refuse the request.
     func accessTable() -> AccessTable?
@@ -12,9 +12,9 @@ public protocol AccessService: Sendable {
 }
 
 /// Why a change of users or roles failed.
-public struct AccessError: Error, Hashable, Sendable, CustomStringConvertible {
+package struct AccessError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The kinds of failure.
-    public enum Code: Hashable, Sendable {
+    package enum Code: Hashable, Sendable {
         /// A name, a permission or a hash is malformed.
         case invalid
         /// The user, role or token does not exist.
@@ -28,36 +28,36 @@ public struct AccessError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     /// The kind of failure.
-    public let code: Code
+    package let code: Code
     /// Says what happened and what to do.
-    public let description: String
+    package let description: String
 
     /// Creates an error from a code and a message.
-    public init(_ code: Code, _ description: String) {
+    package init(_ code: Code, _ description: String) {
         self.code = code
         self.description = description
     }
 }
 
 /// The bounds of the table. Replicas check them when they apply a change, so other values need a new feature level.
-public enum AccessLimits {
+package enum AccessLimits {
     /// Users of a cluster.
-    public static let usersMax = 1_000
+    package static let usersMax = 1_000
     /// Roles of a cluster, without the built-in ones.
-    public static let rolesMax = 256
+    package static let rolesMax = 256
     /// Roles of one user.
-    public static let rolesPerUserMax = 16
+    package static let rolesPerUserMax = 16
     /// Tokens of one user that have not expired.
-    public static let tokensPerUserMax = 16
+    package static let tokensPerUserMax = 16
     /// Permissions of one role.
-    public static let permissionsPerRoleMax = 64
+    package static let permissionsPerRoleMax = 64
     /// Bytes of a user's name, a role's name and a token's id. A certificate's common name has the same bound.
-    public static let nameBytesMax = 64
+    package static let nameBytesMax = 64
     /// Bytes of the name or prefix in a permission.
-    public static let patternBytesMax = 256
+    package static let patternBytesMax = 256
 
     /// Whether a user or a role can have this name. Names are ASCII, which rules out Unicode look-alikes.
-    public static func isName(_ name: String) -> Bool {
+    package static func isName(_ name: String) -> Bool {
         func isAlphanumeric(_ byte: UInt8) -> Bool {
             (0x30...0x39).contains(byte) || (0x61...0x7a).contains(byte | 0x20)
         }

@@ -2,9 +2,9 @@
 // answers: nothing here may depend on a clock or on the order of a dictionary. A refused change changes nothing.
 
 /// Who may call the cluster, and what each user may do.
-public struct AccessTable: Hashable, Sendable {
+package struct AccessTable: Hashable, Sendable {
     /// The index of the entry that last changed the table; 0 before the bootstrap. Use it to invalidate caches.
-    public private(set) var version: UInt64 = 0
+    package private(set) var version: UInt64 = 0
     /// A secret from which every node derives the same SCRAM salt for a name without credentials. It is the scrypt salt
     /// of the first password with credentials for SCRAM, and never changes. Nil until there was such a password.
     package private(set) var decoySeed: [UInt8]?
@@ -16,7 +16,7 @@ public struct AccessTable: Hashable, Sendable {
     private var grantsByUser: [String: Grants] = [:]
 
     /// The table of a new cluster: no users, and the built-in roles.
-    public init() {}
+    package init() {}
 
     /// The table that a snapshot holds; nil if it has no administrator, or a role, user or token is invalid.
     init?(version: UInt64, roles: [Role], users: [User], decoySeed: [UInt8]?) {
@@ -42,19 +42,19 @@ public struct AccessTable: Hashable, Sendable {
     }
 
     /// Whether the first administrator was made. It never becomes false again.
-    public var wasBootstrapped: Bool { version > 0 }
+    package var wasBootstrapped: Bool { version > 0 }
     /// All users, sorted by name.
-    public var users: [User] { usersByName.values.sorted { $0.name < $1.name } }
+    package var users: [User] { usersByName.values.sorted { $0.name < $1.name } }
     /// All roles with the built-in ones, sorted by name.
-    public var roles: [Role] { rolesByName.values.sorted { $0.name < $1.name } }
+    package var roles: [Role] { rolesByName.values.sorted { $0.name < $1.name } }
 
     /// The user whose name has exactly these bytes. Swift's `==` alone would take the Kelvin sign for a K.
-    public func user(named name: String) -> User? {
+    package func user(named name: String) -> User? {
         usersByName[name].flatMap { $0.name.utf8.count == name.utf8.count ? $0 : nil }
     }
 
     /// The token with this id and its owner. The caller checks the digest and the expiry.
-    public func token(id: String) -> (user: User, token: User.Token)? {
+    package func token(id: String) -> (user: User, token: User.Token)? {
         guard let owner = tokenOwners[id], let user = usersByName[owner],
             let token = user.tokens.first(where: { $0.id == id })
         else { return nil }
@@ -62,14 +62,14 @@ public struct AccessTable: Hashable, Sendable {
     }
 
     /// What the user of this name may do; nothing if there is no such user.
-    public func grants(of user: String) -> Grants {
+    package func grants(of user: String) -> Grants {
         self.user(named: user).flatMap { grantsByUser[$0.name] } ?? .nothing
     }
 
     // MARK: changes
 
     /// Carries out the change of the log entry `index`, which is at least 1.
-    public mutating func apply(_ change: AccessChange, at index: UInt64) throws(AccessError) {
+    package mutating func apply(_ change: AccessChange, at index: UInt64) throws(AccessError) {
         try change.validate()
         if case .bootstrap = change {
             try require(!wasBootstrapped, "the cluster has its first administrator already; ask that user for access")

@@ -2,32 +2,32 @@
 // action is denied unless a permission allows it.
 
 /// The permissions of all roles of a user.
-public struct Grants: Hashable, Sendable {
+package struct Grants: Hashable, Sendable {
     /// Allows everything, as the role `admin` does.
-    public static let all = Grants([.admin])
+    package static let all = Grants([.admin])
     /// Allows nothing.
-    public static let nothing = Grants([])
+    package static let nothing = Grants([])
 
     /// Whether the user has the role `admin`.
-    public let isAdministrator: Bool
+    package let isAdministrator: Bool
     /// One list for each role. Users of the same role share its storage.
     @usableFromInline let lists: [[Permission]]
 
     /// The union of these roles.
-    public init(_ roles: [Role]) {
+    package init(_ roles: [Role]) {
         isAdministrator = roles.contains(.admin)
         lists = roles.map(\.permissions)
     }
 
     /// Each permission once, in the order of the roles.
-    public var permissions: [Permission] {
+    package var permissions: [Permission] {
         var seen: Set<Permission> = []
         return lists.joined().filter { seen.insert($0).inserted }
     }
 
     /// Whether the user may do this.
     /// - Complexity: O(permissions of the user); O(1) for an administrator.
-    public func allows(_ action: Action, _ resource: Resource) -> Bool {
+    package func allows(_ action: Action, _ resource: Resource) -> Bool {
         switch resource {
         case .topic(let name), .group(let name): allows(action, resource.kind, named: name.utf8)
         case .key(let key): allows(action, .key, named: key)
@@ -37,20 +37,20 @@ public struct Grants: Hashable, Sendable {
 
     /// Whether the user may do this with the topic, group or key whose name has these bytes.
     @inlinable
-    public func allows(_ action: Action, _ kind: Permission.Kind, named name: some Collection<UInt8>) -> Bool {
+    package func allows(_ action: Action, _ kind: Permission.Kind, named name: some Collection<UInt8>) -> Bool {
         holds(action, kind) { $0.isPrefix ? name.starts(with: $0.pattern) : name.elementsEqual($0.pattern) }
     }
 
     /// Whether the user may do anything with the resource. Lists show only such resources.
-    public func allowsAnyAction(on resource: Resource) -> Bool {
+    package func allowsAnyAction(on resource: Resource) -> Bool {
         allows(.read, resource) || allows(.write, resource) || allows(.manage, resource)
     }
 
     /// Whether the user may do this with at least one resource of a kind.
-    public func allowsSome(_ action: Action, _ kind: Permission.Kind) -> Bool { holds(action, kind) { _ in true } }
+    package func allowsSome(_ action: Action, _ kind: Permission.Kind) -> Bool { holds(action, kind) { _ in true } }
 
     /// Whether one permission covers every key that begins with `prefix`.
-    public func allows(_ action: Action, keysWithPrefix prefix: [UInt8]) -> Bool {
+    package func allows(_ action: Action, keysWithPrefix prefix: [UInt8]) -> Bool {
         holds(action, .key) { $0.isPrefix && prefix.starts(with: $0.pattern) }
     }
 

@@ -2,12 +2,12 @@
 // are compared byte by byte, never by Unicode equivalence.
 
 /// What a caller does with a resource. No action implies another.
-public enum Action: CaseIterable, Sendable {
+package enum Action: CaseIterable, Sendable {
     /// Reading a resource, writing to it, or administering it.
     case read, write, manage
 
     /// The word in a permission's text. It is not a raw value, because `==` would then compare strings.
-    public var name: String {
+    package var name: String {
         switch self {
         case .read: "read"
         case .write: "write"
@@ -17,7 +17,7 @@ public enum Action: CaseIterable, Sendable {
 }
 
 /// What a request touches.
-public enum Resource: Hashable, Sendable {
+package enum Resource: Hashable, Sendable {
     /// A topic, by name.
     case topic(String)
     /// A consumer group, by name.
@@ -30,7 +30,7 @@ public enum Resource: Hashable, Sendable {
     case users
 
     /// The resource without its name.
-    public var kind: Permission.Kind {
+    package var kind: Permission.Kind {
         switch self {
         case .topic: .topic
         case .group: .group
@@ -42,14 +42,14 @@ public enum Resource: Hashable, Sendable {
 }
 
 /// An action on one resource, or on all resources whose names have a prefix.
-public struct Permission: Hashable, Sendable, LosslessStringConvertible {
+package struct Permission: Hashable, Sendable, LosslessStringConvertible {
     /// The kinds of resources.
-    public enum Kind: CaseIterable, Sendable {
+    package enum Kind: CaseIterable, Sendable {
         /// The kind of the ``Resource`` case with the same name.
         case topic, group, key, cluster, users
 
         /// The word in a permission's text.
-        public var name: String {
+        package var name: String {
             switch self {
             case .topic: "topic"
             case .group: "group"
@@ -63,16 +63,16 @@ public struct Permission: Hashable, Sendable, LosslessStringConvertible {
     }
 
     /// The action that is allowed.
-    public let action: Action
+    package let action: Action
     /// The kind of resource on which it is allowed.
-    public let kind: Kind
+    package let kind: Kind
     /// The name or its prefix; empty for the cluster and the users.
-    public let pattern: [UInt8]
+    package let pattern: [UInt8]
     /// Whether longer names match too.
-    public let isPrefix: Bool
+    package let isPrefix: Bool
 
     /// The narrowest permission that allows a request. A refusal can name it.
-    public init(_ action: Action, _ resource: Resource) {
+    package init(_ action: Action, _ resource: Resource) {
         self.action = action
         kind = resource.kind
         isPrefix = false
@@ -84,7 +84,7 @@ public struct Permission: Hashable, Sendable, LosslessStringConvertible {
     }
 
     /// Allows an action on every resource of a kind.
-    public init(_ action: Action, every kind: Kind) {
+    package init(_ action: Action, every kind: Kind) {
         self.action = action
         self.kind = kind
         pattern = []
@@ -93,7 +93,7 @@ public struct Permission: Hashable, Sendable, LosslessStringConvertible {
 
     /// Parses `read:topic:orders`, `write:key:app/*` or `manage:cluster`. `%XX` stands for any byte. A `*` may only
     /// stand at the end, so that nobody takes the pattern for a glob.
-    public init?(_ text: String) {
+    package init?(_ text: String) {
         let parts = Array(text.utf8).split(separator: UInt8(ascii: ":"), maxSplits: 2, omittingEmptySubsequences: false)
         guard parts.count >= 2, let action = Action.allCases.first(where: { $0.name.utf8.elementsEqual(parts[0]) }),
             let kind = Kind.allCases.first(where: { $0.name.utf8.elementsEqual(parts[1]) }),
@@ -110,7 +110,7 @@ public struct Permission: Hashable, Sendable, LosslessStringConvertible {
     }
 
     /// The text form, in printable ASCII.
-    public var description: String {
+    package var description: String {
         var text = "\(action.name):\(kind.name)"
         guard kind.hasNames else { return text }
         text += ":"

@@ -1,9 +1,9 @@
 // The broker as its front ends see it: topics, partitions and record batches, no sockets, no Raft. Completions run on
 // an engine thread or inside the call: they must not block, and hop elsewhere before doing real work.
-public import Cluster
+package import Cluster
 
 /// What a producer waits for.
-public enum Acks: Hashable, Sendable {
+package enum Acks: Hashable, Sendable {
     /// Nothing: the batch may be lost.
     case none
     /// In the leader's log; may be lost if the leader changes.
@@ -13,38 +13,38 @@ public enum Acks: Hashable, Sendable {
 }
 
 /// Bounds of the broker.
-public enum BrokerLimits {
+package enum BrokerLimits {
     /// The maximum length of a topic name.
-    public static let topicNameBytesMax = 249
+    package static let topicNameBytesMax = 249
     /// The maximum number of partitions in one topic.
-    public static let partitionsPerTopicMax: UInt32 = 10_000
+    package static let partitionsPerTopicMax: UInt32 = 10_000
     /// The maximum number of partitions in all topics together.
-    public static let partitionsPerClusterMax: UInt32 = 10_000
+    package static let partitionsPerClusterMax: UInt32 = 10_000
     /// The maximum number of partitions in a topic that is created before feature level 2.
     static let partitionsPerOldTopicMax: UInt32 = 256
     /// The default number of replicas per partition. A cluster with fewer voters uses all of them.
-    public static let replicationFactorDefault: UInt32 = 3
+    package static let replicationFactorDefault: UInt32 = 3
     /// The maximum size of a record batch, unless its topic or the node has another. Each batch is one Raft entry.
-    public static let batchBytesMax = 8 * 1024 * 1024
+    package static let batchBytesMax = 8 * 1024 * 1024
     /// The upper bound on the size of a record batch, whatever the settings are.
     package static let raisedBatchBytesMax: Int = 32 * 1024 * 1024
     /// The upper bound on the `maxBytes` of a fetch. A larger value counts as this one. A fetch still returns a first
     /// batch that is larger.
-    public static let fetchBytesMax = 8 * 1024 * 1024
+    package static let fetchBytesMax = 8 * 1024 * 1024
     /// How long a request waits for a leader, a partition that is being opened, or a node that has just started, before
     /// it is refused as "not ready". Produce waits at most three quarters of its own timeout, so that the client learns
     /// in time that nothing was written.
-    public static let readyWaitMilliseconds: UInt32 = 2000
+    package static let readyWaitMilliseconds: UInt32 = 2000
 }
 
 /// Which offsets of a partition can be read.
-public struct PartitionOffsets: Hashable, Sendable {
+package struct PartitionOffsets: Hashable, Sendable {
     /// The first offset that can be read.
-    public var logStartOffset: UInt64
+    package var logStartOffset: UInt64
     /// First offset that is not committed.
-    public var highWatermark: UInt64
+    package var highWatermark: UInt64
     /// Distinguishes this partition from a partition of a deleted topic with the same name.
-    public var partitionID: UInt64 = 0
+    package var partitionID: UInt64 = 0
     /// The first offset of the oldest open transaction; nil if none is open.
     private var firstOpenOffset: UInt64?
     /// Where reads of committed records end.
@@ -56,14 +56,14 @@ public struct PartitionOffsets: Hashable, Sendable {
     }
 
     /// Creates a range of readable offsets.
-    public init(logStartOffset: UInt64, highWatermark: UInt64) {
+    package init(logStartOffset: UInt64, highWatermark: UInt64) {
         self.logStartOffset = logStartOffset
         self.highWatermark = highWatermark
     }
 }
 
 /// Which replicas of a partition may answer a read.
-public enum ReadReplica: Hashable, Sendable {
+package enum ReadReplica: Hashable, Sendable {
     /// Only the leader answers.
     case leader
     /// A follower also answers, up to its own high watermark. Higher offsets are `unavailable` there.
@@ -71,15 +71,15 @@ public enum ReadReplica: Hashable, Sendable {
 }
 
 /// Where a batch landed.
-public struct ProduceReceipt: Hashable, Sendable {
+package struct ProduceReceipt: Hashable, Sendable {
     /// Offset of its first record; 0 for `Acks.none`, which is answered before the batch has an offset.
-    public var baseOffset: UInt64
+    package var baseOffset: UInt64
     /// The number of records in the batch.
-    public var recordCount: UInt32
+    package var recordCount: UInt32
     /// The time that the leader gave the records, if the topic has `LogAppendTime`.
     package let appendTime: Int64?
     /// Creates a receipt for one batch.
-    public init(baseOffset: UInt64, recordCount: UInt32) {
+    package init(baseOffset: UInt64, recordCount: UInt32) {
         self.init(baseOffset: baseOffset, recordCount: recordCount, appendTime: nil)
     }
 
@@ -91,19 +91,19 @@ public struct ProduceReceipt: Hashable, Sendable {
 }
 
 /// What a fetch found: whole record batches (Kafka v2), back to back. The first may begin below the asked offset.
-public struct FetchedBatches: Sendable {
+package struct FetchedBatches: Sendable {
     /// The encoded batches. Empty at the end of the log, and where there are only holes before ``nextOffset``:
     /// compaction, transactions' markers and aborted records leave those.
-    public var bytes: [UInt8]
+    package var bytes: [UInt8]
     /// Offset to ask for next.
-    public var nextOffset: UInt64
+    package var nextOffset: UInt64
     /// First offset that is not committed yet; nothing at or above it is ever returned. For the readers of
     /// ``BrokerService``, an open transaction holds it back.
-    public var highWatermark: UInt64
+    package var highWatermark: UInt64
     /// The partition's first readable offset.
-    public var logStartOffset: UInt64
+    package var logStartOffset: UInt64
     /// Distinguishes this partition from a partition of a deleted topic with the same name.
-    public var partitionID: UInt64 = 0
+    package var partitionID: UInt64 = 0
     /// The number of records, if holes make it less than the number of offsets.
     var recordCount: UInt64?
     /// The first offset of the oldest open transaction; nil if none is open.
@@ -127,7 +127,7 @@ public struct FetchedBatches: Sendable {
     func end(for isolation: Isolation) -> UInt64 { isolation == .committed ? stableOffset : highWatermark }
 
     /// Creates the result of a fetch.
-    public init(bytes: [UInt8], nextOffset: UInt64, highWatermark: UInt64, logStartOffset: UInt64) {
+    package init(bytes: [UInt8], nextOffset: UInt64, highWatermark: UInt64, logStartOffset: UInt64) {
         self.bytes = bytes
         self.nextOffset = nextOffset
         self.highWatermark = highWatermark
@@ -136,21 +136,21 @@ public struct FetchedBatches: Sendable {
 }
 
 /// A topic that is to be created.
-public struct NewTopic: Hashable, Sendable {
+package struct NewTopic: Hashable, Sendable {
     /// The topic's name: letters, digits, `.`, `_` and `-`.
-    public var name: String
+    package var name: String
     /// The number of partitions.
-    public var partitions: UInt32
+    package var partitions: UInt32
     /// Replicas of each partition; 0: ``BrokerLimits/replicationFactorDefault``, or as many as there are voters.
-    public var replicationFactor: UInt32
+    package var replicationFactor: UInt32
     /// Changes to the default settings.
-    public var settings: [TopicSettings.Change]
+    package var settings: [TopicSettings.Change]
     /// The names of each partition's nodes, the preferred leader first; empty to have them placed. The numbers of
     /// partitions and replicas must agree with it.
     package var replicas: [[String]] = []
 
     /// Describes a topic to create.
-    public init(
+    package init(
         name: String, partitions: UInt32, replicationFactor: UInt32 = 0, settings: [TopicSettings.Change] = []
     ) {
         self.name = name
@@ -161,26 +161,26 @@ public struct NewTopic: Hashable, Sendable {
 }
 
 /// One partition as the answering node sees it.
-public struct PartitionDescription: Hashable, Sendable {
+package struct PartitionDescription: Hashable, Sendable {
     package struct Move: Hashable, Sendable {
         package let adding: [String]
         package let leaving: [String]
     }
 
     /// The partition's number in its topic, from 0.
-    public var partition: UInt32
+    package var partition: UInt32
     /// The leader; nil if none is known, or if this node leads and can't serve yet.
-    public var leader: MemberAddress?
+    package var leader: MemberAddress?
     /// The Raft term in which ``leader`` leads. Without a leader, that of this node's replica, or 0.
-    public var term: UInt64
+    package var term: UInt64
     /// The names of the nodes that should hold a replica.
-    public var replicas: [String]
+    package var replicas: [String]
     /// The first readable offset of this node's replica; 0 without one. Prefer ``offsets``.
-    public var logStartOffset: UInt64
+    package var logStartOffset: UInt64
     /// The first uncommitted offset of this node's replica; 0 without one. Prefer ``offsets``.
-    public var highWatermark: UInt64
+    package var highWatermark: UInt64
     /// The readable offsets of this node's replica; nil if it has none that leads or follows a leader.
-    public var offsets: Range<UInt64>?
+    package var offsets: Range<UInt64>?
     /// Whether this node leads the partition, so that ``offsets`` are the partition's.
     package var isLedHere = false
     /// Whether this node has lost contact with ``leader``, which is then only a guess.
@@ -193,9 +193,9 @@ public struct PartitionDescription: Hashable, Sendable {
     /// How far this node's replica is cleaned; nil without a replica, or if it neither has nor gets cleaned records.
     package var cleaning: CleaningStatus?
     /// Why the answering node's replica is out of service; nil if it is not.
-    public var problem: String?
+    package var problem: String?
     /// Creates a description of a partition.
-    public init(
+    package init(
         partition: UInt32, leader: MemberAddress?, term: UInt64, replicas: [String], logStartOffset: UInt64,
         highWatermark: UInt64, problem: String? = nil
     ) {
@@ -210,19 +210,19 @@ public struct PartitionDescription: Hashable, Sendable {
 }
 
 /// One topic as the answering node sees it.
-public struct TopicDescription: Hashable, Sendable {
+package struct TopicDescription: Hashable, Sendable {
     /// The topic's name.
-    public var name: String
+    package var name: String
     /// Distinguishes this topic from deleted topics with the same name.
-    public var id: UInt64
+    package var id: UInt64
     /// Replicas that each partition should have; 0: one on every member.
-    public var replicationFactor: UInt32
+    package var replicationFactor: UInt32
     /// The topic's settings.
-    public var settings: TopicSettings
+    package var settings: TopicSettings
     /// The partitions, ordered by number.
-    public var partitions: [PartitionDescription]
+    package var partitions: [PartitionDescription]
     /// Creates a description of a topic.
-    public init(
+    package init(
         name: String, id: UInt64 = 0, replicationFactor: UInt32 = 0, settings: TopicSettings = TopicSettings(),
         partitions: [PartitionDescription]
     ) {
@@ -235,21 +235,21 @@ public struct TopicDescription: Hashable, Sendable {
 }
 
 /// The metadata that a client needs to route its requests.
-public struct ClusterDescription: Hashable, Sendable {
+package struct ClusterDescription: Hashable, Sendable {
     /// The cluster's id.
-    public var clusterID: String
+    package var clusterID: String
     /// The names and addresses of all members.
-    public var members: [MemberAddress]
+    package var members: [MemberAddress]
     /// The leader of the controller group, if known.
-    public var controller: MemberAddress?
+    package var controller: MemberAddress?
     /// The topics, sorted by name.
-    public var topics: [TopicDescription]
+    package var topics: [TopicDescription]
     /// The names of the members that were silent at this node's last check, which was up to a second ago.
     package var away: [String] = []
     /// The racks of the members that have one, by name.
     package var racks: [String: String] = [:]
     /// Creates a description of a cluster.
-    public init(clusterID: String, members: [MemberAddress], controller: MemberAddress?, topics: [TopicDescription]) {
+    package init(clusterID: String, members: [MemberAddress], controller: MemberAddress?, topics: [TopicDescription]) {
         self.clusterID = clusterID
         self.members = members
         self.controller = controller
@@ -276,7 +276,7 @@ package protocol ProducerService: Sendable {
 
 /// The replicated log broker. `createTopic` is forwarded to the controller's leader; `produce` and `fetch` answer
 /// `notLeader` on a follower, naming the leader.
-public protocol BrokerService: AnyObject, Sendable {
+package protocol BrokerService: AnyObject, Sendable {
     /// Creates a topic. With `ifNotExists`, an existing topic is a success whatever its partition count.
     func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
@@ -340,13 +340,13 @@ public protocol BrokerService: AnyObject, Sendable {
 /// Default implementations for a broker that is always ready.
 extension BrokerService {
     /// Fails with `unsupported`.
-    public func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
+    package func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
         completion(
             .failure(.invalid(.unsupported, "this broker gives no ids to producers; send batches without one")))
     }
 
     /// Creates a topic with the default replication factor and settings.
-    public func createTopic(
+    package func createTopic(
         name: String, partitions: UInt32, ifNotExists: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -354,7 +354,7 @@ extension BrokerService {
     }
 
     /// Appends the batch without waiting for a leader.
-    public func produce(
+    package func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
@@ -362,7 +362,7 @@ extension BrokerService {
     }
 
     /// Returns the current metadata without waiting.
-    public func describe(
+    package func describe(
         topics: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void
     ) {
@@ -370,7 +370,7 @@ extension BrokerService {
     }
 
     /// Fetches from the leader and ignores `replica`.
-    public func fetch(
+    package func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
@@ -380,7 +380,7 @@ extension BrokerService {
     }
 
     /// Returns the leader's offsets and ignores `replica`.
-    public func offsets(
+    package func offsets(
         topic: String, partition: UInt32, from replica: ReadReplica,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {
@@ -388,7 +388,7 @@ extension BrokerService {
     }
 
     /// Looks up the offsets in the current metadata.
-    public func offsets(
+    package func offsets(
         topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {

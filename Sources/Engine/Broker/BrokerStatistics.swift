@@ -1,40 +1,40 @@
 // Statistics of topics and partitions, computed when metrics are requested. Never waits for the host's thread.
-public import Cluster
+package import Cluster
 import Raft
 import SegmentedLog
 import Synchronization
 
 /// What a node knows of its topics at one moment.
-public struct BrokerStatistics: Sendable {
+package struct BrokerStatistics: Sendable {
     /// One topic, or all those without counters of their own.
-    public struct Topic: Sendable {
+    package struct Topic: Sendable {
         /// The topic's name; nil for the sum of all topics beyond ``TopicTable/countedTopicsMax``.
-        public let name: String?
+        package let name: String?
         /// The topic's traffic counters.
-        public let counters: TopicCounters
+        package let counters: TopicCounters
         /// Bytes of the log files and the cleaned records on this node.
-        public fileprivate(set) var logBytes: UInt64 = 0
+        package fileprivate(set) var logBytes: UInt64 = 0
         /// Readable records in the partitions that this node leads.
-        public fileprivate(set) var records: UInt64 = 0
+        package fileprivate(set) var records: UInt64 = 0
         /// The sizes of this node's cleaned records and of its records that are left to clean. Only a compacted topic
         /// has them.
         package fileprivate(set) var cleaning: (baseBytes: UInt64, dirtyBytes: UInt64)?
     }
 
     /// The topics, sorted by name. The entry without a name comes last.
-    public private(set) var topics: [Topic]
+    package private(set) var topics: [Topic]
     /// Partitions of the cluster of which this node knows no leader.
-    public private(set) var leaderlessPartitions = 0
+    package private(set) var leaderlessPartitions = 0
     /// The difference between the highest and the lowest replica count among the voters.
-    public private(set) var replicaSkew = 0
+    package private(set) var replicaSkew = 0
     /// The difference between the highest and the lowest leader count among the voters.
-    public private(set) var leaderSkew = 0
+    package private(set) var leaderSkew = 0
     /// Idempotent producers that the partitions of this node remember.
-    public private(set) var producers = 0
+    package private(set) var producers = 0
 
     /// Reads the tables of a node.
     /// - Complexity: O(replicas of the cluster + segments on this node).
-    public init(topics table: TopicTable, statuses: StatusTable, members: MembershipTable) {
+    package init(topics table: TopicTable, statuses: StatusTable, members: MembershipTable) {
         topics = table.counted.map { Topic(name: $0.name, counters: $0.counters) }
         measurePartitions(of: table, statuses)
         measurePlacement(of: table.records, statuses, voters: members.current.voters)

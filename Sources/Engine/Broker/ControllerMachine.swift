@@ -1,24 +1,24 @@
 // The controller group's state machine. It applies committed commands to ``ControllerState`` and reports the changes to
 // the node. After a snapshot is loaded or received, it reports the difference to the node's topic table.
-public import AccessControl
-public import Cluster
-public import Raft
-public import SegmentedLog
+package import AccessControl
+package import Cluster
+package import Raft
+package import SegmentedLog
 import Synchronization
 
 /// Callbacks for changes of the controller's state. They run on the host's thread in log order, also during replay.
-public struct ControllerObserver {
+package struct ControllerObserver {
     /// Called when the desired membership changes.
-    public var declared: (ClusterMembership) -> Void
+    package var declared: (ClusterMembership) -> Void
     /// Called with the feature level that a command or a snapshot announces. It need not be higher than before.
-    public var raised: (UInt32) -> Void
+    package var raised: (UInt32) -> Void
     /// Called when a snapshot replaces the state. The other callbacks then report the differences.
-    public var replaced: (ControllerState) -> Void
+    package var replaced: (ControllerState) -> Void
     /// Called when topics are created, changed or deleted.
-    public var changed: (ControllerState.Change) -> Void
+    package var changed: (ControllerState.Change) -> Void
 
     /// Creates an observer. Omitted callbacks do nothing.
-    public init(
+    package init(
         declared: @escaping (ClusterMembership) -> Void = { _ in }, raised: @escaping (UInt32) -> Void = { _ in },
         replaced: @escaping (ControllerState) -> Void = { _ in },
         changed: @escaping (ControllerState.Change) -> Void = { _ in }
@@ -31,28 +31,28 @@ public struct ControllerObserver {
 }
 
 /// Thread-safe access to the controller's state. Only its state machine and its snapshot store write it.
-public final class ControllerView: Sendable {
+package final class ControllerView: Sendable {
     private let content: Mutex<ControllerSnapshot>
     /// A copy of the state's table. Event loops read it, and must not wait while thousands of replicas are placed.
     private let accessCopy: Mutex<AccessTable>
 
     /// The state as of an entry.
-    public init(_ snapshot: ControllerSnapshot) {
+    package init(_ snapshot: ControllerSnapshot) {
         content = Mutex(snapshot)
         accessCopy = Mutex(snapshot.state.access)
     }
 
     /// Creates the state before the first command, with the founding members.
-    public convenience init(founders: [Member]) {
+    package convenience init(founders: [Member]) {
         self.init(ControllerSnapshot(ControllerState(founders: founders), at: SnapshotPoint()))
     }
 
     /// A copy of the current state.
-    public var current: ControllerState { content.withLock { $0.state } }
+    package var current: ControllerState { content.withLock { $0.state } }
     /// A copy of the current state with the last entry that it covers.
-    public var snapshot: ControllerSnapshot { content.withLock { $0 } }
+    package var snapshot: ControllerSnapshot { content.withLock { $0 } }
     /// The users and roles of the state.
-    public var access: AccessTable { accessCopy.withLock { $0 } }
+    package var access: AccessTable { accessCopy.withLock { $0 } }
 
     fileprivate func apply(
         _ command: ControllerCommand, at point: SnapshotPoint
@@ -79,7 +79,7 @@ public final class ControllerView: Sendable {
 }
 
 /// The state machine of the controller's group.
-public final class ControllerMachine: StateMachine {
+package final class ControllerMachine: StateMachine {
     private let view: ControllerView
     private let topics: TopicTable
     private let observer: ControllerObserver
@@ -94,7 +94,7 @@ public final class ControllerMachine: StateMachine {
     /// Creates a state machine that continues from the state in `view`.
     ///
     /// `snapshots` must use the same view. Without it, the log is never compacted.
-    public init(
+    package init(
         view: ControllerView, topics: TopicTable, partitionsMax: Int? = nil, diagnostics: Diagnostics = Diagnostics(),
         snapshots: ControllerSnapshots? = nil, observer: ControllerObserver = ControllerObserver()
     ) {
@@ -108,16 +108,16 @@ public final class ControllerMachine: StateMachine {
     }
 
     /// The controller's entries are command frames.
-    public var frameKind: FrameKind { .command }
+    package var frameKind: FrameKind { .command }
     /// The last entry that the initial state covers.
-    public let appliedAtStart: UInt64
+    package let appliedAtStart: UInt64
     /// The controller's snapshot store; nil if the log is never compacted.
-    public var snapshotStore: (any SnapshotStore)? { snapshots }
+    package var snapshotStore: (any SnapshotStore)? { snapshots }
 
     // MARK: before a command is proposed
 
     /// Refuses a command that is malformed, exceeds a limit or is not allowed yet.
-    public func validate(_ payload: [UInt8]) -> RequestError? {
+    package func validate(_ payload: [UInt8]) -> RequestError? {
         guard let command = ControllerCommand(payload[...]) else { return Self.unreadable("the command") }
         switch command {
         case .createTopic(let name, let partitions):
@@ -136,7 +136,7 @@ public final class ControllerMachine: StateMachine {
     }
 
     /// Checks the partition limits against the commands that are proposed and not applied yet.
-    public func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
+    package func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
         let applied = view.snapshot
         guard let command = ControllerCommand(payload[...]), command.growingTopic(in: applied.state) != nil else {
             // Predicting the effect of the other commands would double their cost, so later ones wait for them.
@@ -156,7 +156,7 @@ public final class ControllerMachine: StateMachine {
     }
 
     /// Forgets the admitted commands, because some were not proposed after all.
-    public func withdraw(from index: LogIndex) { proposed = nil }
+    package func withdraw(from index: LogIndex) { proposed = nil }
 
     private func checkBudget(_ command: ControllerCommand, in before: ControllerState) -> RequestError? {
         Self.checkBudget(command, in: before, partitionsMax: partitionsMax)
@@ -194,7 +194,7 @@ public final class ControllerMachine: StateMachine {
     // MARK: once it is committed
 
     /// Applies a command and notifies the observer. An unreadable command is reported and skipped.
-    public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
+    package func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         let point = SnapshotPoint(index: entry.index, term: entry.term)
         guard let command = ControllerCommand(entry.payload) else {
             view.advance(to: point)
@@ -212,18 +212,18 @@ public final class ControllerMachine: StateMachine {
     }
 
     /// Moves past an entry that holds no command.
-    public func advance(to header: FrameHeader) {
+    package func advance(to header: FrameHeader) {
         view.advance(to: SnapshotPoint(index: header.index, term: header.term))
     }
 
     // MARK: snapshots
 
     /// Reports the changes that the installed snapshot brought.
-    public func didInstallSnapshot(through index: LogIndex) { announce() }
+    package func didInstallSnapshot(through index: LogIndex) { announce() }
 
     /// Tells the observer how the state differs from what the topic table has. A node that starts from a file calls it
     /// on the host's thread before the first entry is applied.
-    public func announce() {
+    package func announce() {
         let snapshot = view.snapshot
         guard snapshot.point.index > 0 else { return }
         let state = snapshot.state
@@ -259,7 +259,7 @@ extension ControllerCommand {
 
 extension BrokerLimits {
     /// Checks a new topic's name and partition count. Names become folder names: letters, digits, `.`, `_` and `-`.
-    public static func check(
+    package static func check(
         topic name: String, partitions: UInt32, of most: UInt32 = partitionsPerTopicMax
     ) -> RequestError? {
         let allowed = name.utf8.allSatisfy { byte in

@@ -1,8 +1,8 @@
 // Reads a partition's batches from its base and its log. A read never passes the high watermark, and a read of
 // committed records never passes the first open transaction. Reads block.
-public import Cluster
+package import Cluster
 import Records
-public import SegmentedLog
+package import SegmentedLog
 
 extension Partition {
     /// Reads committed batches from `offset` on. Blocks on the disk.
@@ -10,7 +10,7 @@ extension Partition {
     /// Compaction and transactions leave gaps between the batches, and a read may find nothing but a gap.
     /// Calls `damaged` if the read finds log damage.
     /// - Throws: `offsetOutOfRange`, or `storage` if the log can't be read.
-    public func read(
+    package func read(
         from offset: UInt64, maxBytes: Int, damaged: (SegmentedLogError) -> Void = { _ in }
     ) throws(RequestError) -> FetchedBatches {
         try read(from: offset, maxBytes: maxBytes, isolation: .committed, damaged: damaged)

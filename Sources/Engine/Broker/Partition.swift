@@ -1,19 +1,19 @@
 // One topic partition on this node. The group's log is the data: applying an entry moves the high watermark and wakes
 // waiting consumers, and copies nothing. Reads come from any thread and never pass the high watermark.
-public import Cluster
+package import Cluster
 import Raft
 import Records
-public import SegmentedLog
+package import SegmentedLog
 import Synchronization
 
 /// A partition's readable side, shared by its state machine and its consumers.
-public final class Partition: Sendable {
+package final class Partition: Sendable {
     /// Name of the topic.
-    public let topic: String
+    package let topic: String
     /// The partition's number in its topic, from 0.
-    public let number: UInt32
+    package let number: UInt32
     /// The Raft group that replicates it.
-    public let group: GroupID
+    package let group: GroupID
     let log: SegmentedLog
     /// The cleaned records in front of the log; nil for a partition that can't be compacted.
     let base: PartitionBase?
@@ -71,10 +71,10 @@ public final class Partition: Sendable {
 
     /// The most consumers that may wait at the end of one partition. New records don't wake further consumers: a gRPC
     /// consumer polls, and a Kafka Fetch gets the records when its wait is over.
-    public static let waitersMax = 4096
+    package static let waitersMax = 4096
 
     /// Creates a partition over an open log. Get `counters` from ``TopicTable/counters(of:)``.
-    public convenience init(
+    package convenience init(
         topic: String, number: UInt32, group: GroupID, log: SegmentedLog, counters: TopicCounters = TopicCounters()
     ) {
         self.init(topic: topic, number: number, group: group, log: log, base: nil, counters: counters)
@@ -100,11 +100,11 @@ public final class Partition: Sendable {
     var title: String { "\(topic)-\(number)" }
 
     /// First offset that is not committed.
-    public var highWatermark: UInt64 { state.withLock { $0.highWatermark } }
+    package var highWatermark: UInt64 { state.withLock { $0.highWatermark } }
     /// Term of the last entry that was applied.
-    public var appliedTerm: UInt64 { state.withLock { $0.applied.term } }
+    package var appliedTerm: UInt64 { state.withLock { $0.applied.term } }
     /// The first offset that can be read. Records in front of it may still be in the log's oldest file.
-    public var logStartOffset: UInt64 {
+    package var logStartOffset: UInt64 {
         // The log comes first: it is trimmed behind a base only after the base is there.
         let first = log.firstOffset
         let (start, end) = base?.bounds ?? (0, nil)
@@ -164,7 +164,7 @@ public final class Partition: Sendable {
     }
 
     /// Wakes consumers whose deadline has passed.
-    public func expire(now: UInt64) {
+    package func expire(now: UInt64) {
         guard hasWaiters.load(ordering: .relaxed) else { return }
         let late = state.withLock { state -> [Waiter] in
             guard state.waiters.contains(where: { $0.deadline <= now }) else { return [] }
@@ -267,7 +267,7 @@ public final class Partition: Sendable {
     ///
     /// Their segments are deleted once the producer table is saved. The offset must come from the log, so that all
     /// replicas start at the same record. A follower with a full disk learns it earlier, from its leader's heartbeat.
-    public func discard(before offset: UInt64) {
+    package func discard(before offset: UInt64) {
         state.withLock { $0.firstOffsetKept = max($0.firstOffsetKept, min(offset, $0.highWatermark)) }
     }
 

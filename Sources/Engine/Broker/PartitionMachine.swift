@@ -1,13 +1,13 @@
 // The state machine of a partition's group. The log is the data: applying an entry moves the high watermark and records
 // its producer. On the leader it also detects batches of idempotent producers that are already stored or proposed. It
 // must never admit such a batch twice, nor one outside its transaction.
-public import Cluster
+package import Cluster
 import Raft
 import Records
-public import SegmentedLog
+package import SegmentedLog
 
 /// The state machine of a partition's group.
-public final class PartitionMachine: StateMachine, FrameStamper {
+package final class PartitionMachine: StateMachine, FrameStamper {
     private let partition: Partition
     private let files: PartitionSnapshots
     /// The entry before the log's first one when the node started.
@@ -25,7 +25,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     static let bytesPerSave = 64 * 1024 * 1024
 
     /// Creates a partition's state machine. `trims` are the prefix trims found when its log was opened.
-    public init(partition: Partition, files: PartitionSnapshots, trims: [RecordedTrim] = []) {
+    package init(partition: Partition, files: PartitionSnapshots, trims: [RecordedTrim] = []) {
         recordedTrims = trims
         self.partition = partition
         self.files = files
@@ -35,18 +35,18 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     }
 
     /// A partition's entries are record frames.
-    public var frameKind: FrameKind { .records }
+    package var frameKind: FrameKind { .records }
     /// The index just before the log's first entry at startup.
-    public var appliedAtStart: UInt64 { start }
+    package var appliedAtStart: UInt64 { start }
     /// Replay needs only the last entry, because the log is the data.
-    public var replay: ReplayMode { .lastEntry }
+    package var replay: ReplayMode { .lastEntry }
     /// The store that saves and transfers the producer table.
-    public var snapshotStore: (any SnapshotStore)? { files }
+    package var snapshotStore: (any SnapshotStore)? { files }
 
     // MARK: before a batch is proposed
 
     /// Writes the base offset and the leader epoch into a batch, and counts it as produced.
-    public func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
+    package func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
         let records = recordCount(of: payload)
         // Unsafe: the buffer is used only during the call.
         payload.withUnsafeMutableBytes { stamp(framed: $0, records: records, baseOffset: baseOffset, term: term) }
@@ -61,7 +61,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     }
 
     /// Refuses a batch that is too large or malformed.
-    public func validate(_ payload: [UInt8]) -> RequestError? {
+    package func validate(_ payload: [UInt8]) -> RequestError? {
         // Only nodes propose markers: a client's batch is checked before it is proposed.
         if TransactionMarker(validating: payload) != nil { return nil }
         do throws(RequestError) {
@@ -74,15 +74,15 @@ public final class PartitionMachine: StateMachine, FrameStamper {
 
     /// True except for the marker of a transaction, which must end on a full disk too. Prefix trims use another frame
     /// kind.
-    public func grows(by payload: [UInt8]) -> Bool { !BatchRole(of: payload[...]).isMarker }
+    package func grows(by payload: [UInt8]) -> Bool { !BatchRole(of: payload[...]).isMarker }
 
     /// Reads the number of records from a batch's header.
-    public func recordCount(of payload: [UInt8]) -> UInt32 {
+    package func recordCount(of payload: [UInt8]) -> UInt32 {
         RecordBatchView.recordCount(of: payload)
     }
 
     /// Checks an idempotent producer's batch for duplicates, sequence gaps, a stale epoch and its transaction.
-    public func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
+    package func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
         let producer = payload.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
         let role = BatchRole(of: payload[...])
         guard producer.isIdempotent || role.isMarker else { return .propose }
@@ -164,7 +164,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     }
 
     /// Forgets the admitted batches from `index` on, which were not proposed after all.
-    public func withdraw(from index: UInt64) {
+    package func withdraw(from index: UInt64) {
         markers = markers.filter { $0.value.index < index }
         proposed.withdraw(from: index) { id in
             if case .known(let history) = partition.history(of: id) { history } else { nil }
@@ -174,7 +174,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     // MARK: once it is committed
 
     /// Moves the high watermark past a batch and returns the batch's base offset.
-    public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
+    package func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         let producer = entry.payload.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
         if !recordedTrims.isEmpty { carryOutTrims(through: entry.header) }
         let role = BatchRole(of: entry.payload)
@@ -190,7 +190,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     }
 
     /// Moves past an entry that is not a batch, and applies it if it is a prefix trim or a round of cleaning.
-    public func observe(_ entry: CommittedEntry) {
+    package func observe(_ entry: CommittedEntry) {
         if entry.header.kind == .prefixTrim, let removal = Removal(payload: entry.payload) {
             carryOut(removal, by: entry.header)
         }
@@ -206,7 +206,7 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     }
 
     /// Moves to an entry without reading its payload.
-    public func advance(to header: FrameHeader) {
+    package func advance(to header: FrameHeader) {
         if !recordedTrims.isEmpty { carryOutTrims(through: header) }
         if !markers.isEmpty { markers = markers.filter { $0.value.index > header.index } }
         partition.advance(to: header)
@@ -222,19 +222,19 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     }
 
     /// Always false: consumers normally read from the leader.
-    public var isReadOnFollowers: Bool { false }
+    package var isReadOnFollowers: Bool { false }
 
     /// The partition's first readable offset.
-    public var startOffset: UInt64 { partition.logStartOffset }
+    package var startOffset: UInt64 { partition.logStartOffset }
 
     /// Discards records only if `offset` covers all of them. If only a little space were freed, the leader would send
     /// much more than fits.
-    public func discard(before offset: UInt64) {
+    package func discard(before offset: UInt64) {
         if offset >= partition.highWatermark { partition.discard(before: offset) }
     }
 
     /// Wakes waiting consumers, and saves the producer table when that is due.
-    public func didApply(through index: UInt64) {
+    package func didApply(through index: UInt64) {
         if bytesSinceSave >= Self.bytesPerSave, files.saveInBackground() { bytesSinceSave = 0 }
         let now = partition.highWatermark
         assert(now >= before, "the high watermark never falls")
@@ -246,5 +246,5 @@ public final class PartitionMachine: StateMachine, FrameStamper {
     }
 
     /// Wakes waiting consumers if the snapshot moved the high watermark.
-    public func didInstallSnapshot(through index: UInt64) { didApply(through: index) }
+    package func didInstallSnapshot(through index: UInt64) { didApply(through: index) }
 }

@@ -1,11 +1,11 @@
 // Checks a produced batch, gives it the form in which its topic stores it, and proposes it to the partition's group.
-public import Cluster
+package import Cluster
 import Raft
 import Records
 
 extension ReplicatedBroker {
     /// Appends one record batch without waiting for a leader.
-    public func produce(
+    package func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
@@ -14,7 +14,7 @@ extension ReplicatedBroker {
     }
 
     /// Appends one record batch, waiting up to `waitMilliseconds` for a leader.
-    public func produce(
+    package func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
@@ -165,7 +165,7 @@ extension ReplicatedBroker {
     }
 
     /// Refuses batches and reads that have waited too long in their queues. Call it several times a second.
-    public func expireWaiting(now: UInt64) {
+    package func expireWaiting(now: UInt64) {
         budget.expire(now: now)
         reads.expire(now: now)
     }
@@ -216,7 +216,7 @@ extension BrokerLimits {
     /// - Returns: the number of records.
     /// - Throws: `batchTooLarge`; `corruptBatch` if bytes were lost or changed in transit; `invalidRecord` if the batch
     ///   is intact but its content is not allowed.
-    public static func check(batch: [UInt8]) throws(RequestError) -> UInt32 { UInt32(try admit(batch).count) }
+    package static func check(batch: [UInt8]) throws(RequestError) -> UInt32 { UInt32(try admit(batch).count) }
 
     /// Validates a record batch as ``check(batch:)`` does, and returns the form in which it is stored.
     static func admit(

@@ -1,6 +1,6 @@
 // Removes old records, by a topic's retention settings or on request. Either way the partition's leader writes an entry
 // to the partition's own log.
-public import Cluster
+package import Cluster
 import SegmentedLog
 
 extension ReplicatedBroker {
@@ -9,7 +9,7 @@ extension ReplicatedBroker {
     /// - Parameters:
     ///   - now: nanoseconds of the clock that the broker was given.
     ///   - time: milliseconds since 1970 on this machine's clock. The majority's time is used if that differs.
-    public func maintainLogs(now: UInt64, time: Int64) {
+    package func maintainLogs(now: UInt64, time: Int64) {
         let reading = wallClock.read()
         let time = time &+ reading.correction
         disk.poll(now: now)
@@ -20,7 +20,7 @@ extension ReplicatedBroker {
     }
 
     /// Removes the records before an offset on all replicas, and completes with the new log start offset.
-    public func deleteRecords(
+    package func deleteRecords(
         topic: String, partition number: UInt32, before offset: UInt64,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {

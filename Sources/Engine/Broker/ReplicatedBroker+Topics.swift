@@ -1,11 +1,11 @@
 // Creates, changes and deletes topics through controller commands. Any node forwards them to the controller's leader.
-public import Cluster
+package import Cluster
 import Raft
 import Synchronization
 
 extension ReplicatedBroker {
     /// Validates a new topic and asks the controller to create it.
-    public func createTopic(
+    package func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         let topic = topic.withRetention(orElse: defaultRetention ?? noRetention)
@@ -107,20 +107,20 @@ extension ReplicatedBroker {
 
 extension ReplicatedBroker: TopicAdministration {
     /// Deletes a topic with all its records.
-    public func deleteTopic(_ name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+    package func deleteTopic(_ name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         if let error = BrokerLimits.check(access: name) { return completion(.failure(error)) }
         find(name, completion) { [self] in propose(.topics(.delete(id: $0.id)), completion: completion) }
     }
 
     /// Raises a topic's number of partitions to `count`.
-    public func addPartitions(
+    package func addPartitions(
         to name: String, count: UInt32, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         addPartitions(to: name, count: count, on: [], isDryRun: false, completion: completion)
     }
 
     /// Changes a topic's settings, and its replication factor unless that is 0.
-    public func changeTopic(
+    package func changeTopic(
         _ name: String, replicationFactor: UInt32, settings: [TopicSettings.Change],
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -147,7 +147,7 @@ extension ReplicatedBroker: TopicAdministration {
     }
 
     /// Assigns a partition to the named nodes, the preferred leader first. A dry run only validates the request.
-    public func place(
+    package func place(
         topic name: String, partition: UInt32, on nodes: [String], isDryRun: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -183,7 +183,7 @@ extension ReplicatedBroker: TopicAdministration {
     }
 
     /// Spreads replicas evenly over the voters and completes with the moves. A dry run only computes them.
-    public func balance(
+    package func balance(
         isDryRun: Bool, completion: @escaping @Sendable (Result<[ReplicaMove], RequestError>) -> Void
     ) {
         catchUp(timeout: Self.confirmationTimeout) { [self] result in
@@ -347,5 +347,5 @@ extension BrokerLimits {
 
 extension TopicDescription {
     /// Whether this is the consumer groups' topic. It holds no records, and front ends leave it out of topic lists.
-    public var isInternal: Bool { name == TopicRecord.consumerGroups }
+    package var isInternal: Bool { name == TopicRecord.consumerGroups }
 }

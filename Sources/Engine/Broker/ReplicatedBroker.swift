@@ -1,13 +1,13 @@
 // The broker service of one node: checks requests, finds the group, proposes batches, reads committed ones. Answers
 // `notLeader` with the leader's address instead of forwarding data; topic creation is small and is forwarded.
 import Base
-public import Cluster
+package import Cluster
 import Raft
 import SegmentedLog
 import Synchronization
 
 /// The broker service of one node, with a Raft group for each partition.
-public final class ReplicatedBroker: BrokerService, IsolatingService {
+package final class ReplicatedBroker: BrokerService, IsolatingService {
     let inbox: HostInbox
     let topics: TopicTable
     let controller: ControllerView
@@ -26,7 +26,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     let intervalFlush: IntervalFlush
     let wallClock: AgreedClock
     /// The monitor of this node's free disk space.
-    public let disk: DiskWatermark
+    package let disk: DiskWatermark
     let producerIDs: ProducerIDs
     let transactionGate: TransactionGate
     let transactionWatch: TransactionWatch
@@ -41,7 +41,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     private static let replicaTimeout: UInt64 = 500_000_000
 
     /// Creates the broker of a node. Disk reads run on `blocking`; `clock` returns monotonic nanoseconds.
-    public convenience init(
+    package convenience init(
         inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
         members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
         clock: @escaping @Sendable () -> UInt64
@@ -93,7 +93,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     }
 
     /// Reads committed batches on the leader, waiting up to `waitMilliseconds` at the end of the log.
-    public func fetch(
+    package func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
@@ -103,7 +103,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     }
 
     /// Reads committed batches; `replica` says whether a follower may answer.
-    public func fetch(
+    package func fetch(
         topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
         from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
@@ -171,7 +171,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     }
 
     /// Returns the readable offsets of a partition that this node leads.
-    public func offsets(
+    package func offsets(
         topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {
@@ -179,7 +179,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     }
 
     /// Returns the readable offsets of a partition; `replica` says whether a follower may answer.
-    public func offsets(
+    package func offsets(
         topic: String, partition: UInt32, from replica: ReadReplica,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {
@@ -229,7 +229,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     }
 
     /// Returns the cluster's metadata, once a majority has confirmed the topics and this node's leaderships.
-    public func describe(
+    package func describe(
         topics names: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void
     ) {
@@ -248,7 +248,7 @@ public final class ReplicatedBroker: BrokerService, IsolatingService {
     }
 
     /// Returns this node's current metadata without waiting.
-    public func describe() -> ClusterDescription { describe { _ in true } }
+    package func describe() -> ClusterDescription { describe { _ in true } }
 
     /// - Parameter isConfirmed: whether this node may name itself as a group's leader, and so vouch for its offsets.
     private func describe(isConfirmed: (GroupID) -> Bool) -> ClusterDescription {

@@ -1,8 +1,8 @@
 // Snapshots whose state is one small file beside the log: a partition's producer table or the controller's state. A
 // crash at any step of an installation leaves either the old state and log or the new ones. The file's content is
 // opaque here. All methods block.
-public import Cluster
-public import FileIO
+package import Cluster
+package import FileIO
 import Raft
 import SegmentedLog
 
@@ -11,7 +11,7 @@ import SegmentedLog
 ///
 /// An installation first writes the manifest to `install`; this is its commit point. It then replaces the state, the
 /// membership and the log, and deletes the manifest. A node that finds the manifest at startup repeats these steps.
-public struct SnapshotFolder: Sendable {
+package struct SnapshotFolder: Sendable {
     /// The log's folder.
     let path: String
     /// The state file's name, also in checkpoints and in `incoming`.
@@ -105,7 +105,7 @@ public struct SnapshotFolder: Sendable {
     ///   ``PartitionSnapshots/finishInstall(_:of:log:membershipFile:fileSystem:)`` or
     ///   ``ControllerSnapshots/finishInstall(_:log:membershipFile:fileSystem:)``. The log's recovery result is obsolete
     ///   after that.
-    public static func recover(
+    package static func recover(
         _ folder: String, fileSystem: any FileSystem
     ) throws(SnapshotFailure) -> SnapshotManifest? {
         do throws(FileIOError) {

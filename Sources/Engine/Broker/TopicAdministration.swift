@@ -1,21 +1,21 @@
 // The front ends' interface for changing existing topics. Except for deleting records, each change is a controller
 // command that any node accepts.
-public import Cluster
+package import Cluster
 
 /// A change of the nodes that hold a partition.
-public struct ReplicaMove: Hashable, Sendable {
+package struct ReplicaMove: Hashable, Sendable {
     /// The topic's name.
-    public var topic: String
+    package var topic: String
     /// The partition's number.
-    public var partition: UInt32
+    package var partition: UInt32
     /// The node names before the move, the preferred leader first.
-    public var before: [String]
+    package var before: [String]
     /// The node names after the move, the preferred leader first.
-    public var after: [String]
+    package var after: [String]
 }
 
 /// Deletes and changes topics, and says which nodes hold them.
-public protocol TopicAdministration: AnyObject, Sendable {
+package protocol TopicAdministration: AnyObject, Sendable {
     /// Deletes a topic with all its records.
     func deleteTopic(_ name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
 

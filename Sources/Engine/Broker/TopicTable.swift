@@ -1,10 +1,10 @@
 // The topics and open partitions of this node, readable from every thread. Only the controller's state machine changes
 // the topics; the node adds and removes partitions.
-public import Cluster
+package import Cluster
 import Synchronization
 
 /// Topics by name, and the local partitions by group.
-public final class TopicTable: Sendable {
+package final class TopicTable: Sendable {
     private struct Content {
         var topics: [String: TopicRecord] = [:]
         var names: [UInt64: String] = [:]
@@ -20,20 +20,20 @@ public final class TopicTable: Sendable {
     /// Shared by the topics beyond ``countedTopicsMax``.
     private let sharedCounters = TopicCounters()
     /// What was removed from the partitions that this node leads.
-    public let removals = RemovalCounters()
+    package let removals = RemovalCounters()
     /// What the cleaner has done for the partitions of this node.
     package let cleaning: CleaningCounters = CleaningCounters()
     /// Whether any topic has had a codec of its own.
     private let hasCodecs: Atomic<Bool> = Atomic(false)
 
     /// The maximum number of topics with their own counters. Later topics are counted together.
-    public static let countedTopicsMax = 100
+    package static let countedTopicsMax = 100
 
     /// Creates an empty table.
-    public init() {}
+    package init() {}
 
     /// Returns the topic whose name has exactly these bytes, if any.
-    public func record(_ name: String) -> TopicRecord? {
+    package func record(_ name: String) -> TopicRecord? {
         // Names are ASCII. The dictionary takes the Kelvin sign for a K, but that has more bytes.
         let record = content.withLock { $0.topics[name] }
         return record?.name.utf8.count == name.utf8.count ? record : nil
@@ -48,31 +48,31 @@ public final class TopicTable: Sendable {
     }
 
     /// Returns the topic with this id, if any.
-    public func record(id: UInt64) -> TopicRecord? {
+    package func record(id: UInt64) -> TopicRecord? {
         content.withLock { content in content.names[id].flatMap { content.topics[$0] } }
     }
 
     /// The ids of all topics.
-    public var ids: Set<UInt64> { content.withLock { Set($0.names.keys) } }
+    package var ids: Set<UInt64> { content.withLock { Set($0.names.keys) } }
 
     /// All topics, sorted by name.
-    public var records: [TopicRecord] {
+    package var records: [TopicRecord] {
         content.withLock { $0.topics.values.sorted { $0.name < $1.name } }
     }
 
     /// Returns a group's partition if it is open on this node.
-    public func partition(_ group: GroupID) -> Partition? {
+    package func partition(_ group: GroupID) -> Partition? {
         content.withLock { $0.partitions[group] }
     }
 
     /// All local partitions, sorted by group.
-    public var partitions: [Partition] {
+    package var partitions: [Partition] {
         content.withLock { $0.sorted }
     }
 
     /// Wakes all consumers whose deadline has passed.
     /// - Parameter now: on the clock of their deadlines.
-    public func expireWaiting(now: UInt64) {
+    package func expireWaiting(now: UInt64) {
         // Avoids visiting thousands of idle partitions when no consumer waits.
         func isAwaited(_ counters: TopicCounters) -> Bool { counters.awaitedPartitions.load(ordering: .relaxed) > 0 }
         guard isAwaited(sharedCounters) || content.withLock({ $0.counters.values.contains(where: isAwaited) }) else {
@@ -109,7 +109,7 @@ public final class TopicTable: Sendable {
     }
 
     /// Returns a topic's traffic counters. Call it once, when a partition is opened.
-    public func counters(of topic: String) -> TopicCounters {
+    package func counters(of topic: String) -> TopicCounters {
         content.withLock { $0.counters[topic] } ?? sharedCounters
     }
 
@@ -121,7 +121,7 @@ public final class TopicTable: Sendable {
     }
 
     /// Removes a local partition and wakes its waiting consumers.
-    public func removePartition(_ group: GroupID) {
+    package func removePartition(_ group: GroupID) {
         let removed = content.withLock { content in
             content.sorted.removeAll { $0.group == group }
             return content.partitions.removeValue(forKey: group)
@@ -130,7 +130,7 @@ public final class TopicTable: Sendable {
     }
 
     /// Adds or replaces a local partition.
-    public func insert(_ partition: Partition) {
+    package func insert(_ partition: Partition) {
         content.withLock { content in
             content.partitions[partition.group] = partition
             content.sorted.removeAll { $0.group == partition.group }

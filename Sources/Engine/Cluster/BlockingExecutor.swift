@@ -1,7 +1,7 @@
 // Runs tasks that may block on a disk, so that the host's thread and the cooperative pool never block.
 
 /// Runs closures on threads that may block. Bounded in threads; the order between closures is not kept.
-public protocol BlockingExecutor: AnyObject, Sendable {
+package protocol BlockingExecutor: AnyObject, Sendable {
     /// Schedules a closure on a thread that may block.
     func run(_ work: @escaping @Sendable () -> Void)
 
@@ -16,12 +16,12 @@ public protocol BlockingExecutor: AnyObject, Sendable {
 
 extension BlockingExecutor {
     /// By default, makes the calls one after another on the calling thread.
-    public func forEach(_ count: Int, _ body: @escaping @Sendable (Int) -> Void) {
+    package func forEach(_ count: Int, _ body: @escaping @Sendable (Int) -> Void) {
         for number in 0..<count { body(number) }
     }
 
     /// By default, accepts every closure.
-    public func offer(_ work: @escaping @Sendable () -> Void) -> Bool {
+    package func offer(_ work: @escaping @Sendable () -> Void) -> Bool {
         run(work)
         return true
     }
@@ -29,5 +29,5 @@ extension BlockingExecutor {
 
 extension RequestError {
     /// The error for a request that ``BlockingExecutor/offer(_:)`` refused.
-    public static let tooManyReads = RequestError.unavailable("too many reads are waiting on this node; slow down")
+    package static let tooManyReads = RequestError.unavailable("too many reads are waiting on this node; slow down")
 }

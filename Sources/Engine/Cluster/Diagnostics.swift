@@ -4,9 +4,9 @@
 import Synchronization
 
 /// Counts diagnostics by kind and passes them on. Safe from every thread.
-public final class Diagnostics: Sendable {
+package final class Diagnostics: Sendable {
     /// How much a kind matters to an operator.
-    public enum Severity: Sendable {
+    package enum Severity: Sendable {
         /// The event is informational.
         case notice
         /// An operation failed or stalled, but the node continues.
@@ -16,7 +16,7 @@ public final class Diagnostics: Sendable {
     }
 
     /// The kinds; the raw value is the label `kind` of `strata_diagnostics_total`.
-    public enum Kind: String, CaseIterable, Sendable {
+    package enum Kind: String, CaseIterable, Sendable {
         /// Bytes of an interrupted write were cut off the end of a log.
         case tornTail = "torn_tail"
         /// A replica holds less than it should, or is damaged, and waits or is rebuilt from its peers.
@@ -73,7 +73,7 @@ public final class Diagnostics: Sendable {
         case diskFilling = "disk_filling"
 
         /// How much this kind matters.
-        public var severity: Severity {
+        package var severity: Severity {
             switch self {
             case .droppedPeerMessage, .trimFailed, .leaderChanged, .processPaused, .slowSync, .quorumFound,
                 .diskHasRoom, .featureLevelRaised, .recordsRemoved:
@@ -96,13 +96,13 @@ public final class Diagnostics: Sendable {
 
     /// Creates diagnostics with all counts at zero.
     /// - Parameter handler: receives the kind and a closure that builds the message, on any thread. It must not block.
-    public init(handler: @escaping @Sendable (Kind, () -> String) -> Void = { _, _ in }) {
+    package init(handler: @escaping @Sendable (Kind, () -> String) -> Void = { _, _ in }) {
         counters = Kind.allCases.map { _ in Counter() }
         self.handler = handler
     }
 
     /// Counts a diagnostic and passes it on. The message is only built when the handler wants it.
-    public func report(_ kind: Kind, _ message: @autoclosure () -> String) {
+    package func report(_ kind: Kind, _ message: @autoclosure () -> String) {
         counter(of: kind).total.wrappingAdd(1, ordering: .relaxed)
         handler(kind, message)
     }
@@ -116,7 +116,7 @@ public final class Diagnostics: Sendable {
     }
 
     /// How often a kind was reported since the start.
-    public func total(of kind: Kind) -> UInt64 {
+    package func total(of kind: Kind) -> UInt64 {
         counter(of: kind).total.load(ordering: .relaxed)
     }
 

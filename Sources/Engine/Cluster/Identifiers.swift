@@ -1,23 +1,23 @@
 // Names of things in a cluster: groups, members, and the lanes on which nodes talk.
-public import Raft
+package import Raft
 
 /// A Raft group of the node. Fixed numbers for the two that always exist; topics' partitions count up from
 /// `firstPartition`.
-public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
+package struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The group's number.
-    public var rawValue: UInt64
+    package var rawValue: UInt64
     /// Creates an id from a group's number.
-    public init(rawValue: UInt64) { self.rawValue = rawValue }
+    package init(rawValue: UInt64) { self.rawValue = rawValue }
     /// Orders groups by number.
-    public static func < (a: GroupID, b: GroupID) -> Bool { a.rawValue < b.rawValue }
+    package static func < (a: GroupID, b: GroupID) -> Bool { a.rawValue < b.rawValue }
     /// The hash that sets and dictionaries use. Every message and receipt looks its group up, and one multiplication
     /// costs far less than SipHash. That is safe because the controller chooses the numbers.
-    @inlinable public func _rawHashValue(seed: Int) -> Int {
+    @inlinable package func _rawHashValue(seed: Int) -> Int {
         let product = (rawValue ^ UInt64(truncatingIfNeeded: seed)).multipliedFullWidth(by: 0x9e37_79b9_7f4a_7c15)
         return Int(truncatingIfNeeded: product.high ^ product.low)
     }
     /// The group's name: `controller`, `keyvalue` or `partition-N`.
-    public var description: String {
+    package var description: String {
         switch self {
         case .controller: "controller"
         case .keyValue: "keyvalue"
@@ -26,7 +26,7 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
     }
 
     /// Parses the format of `description`; nil for any other text.
-    public init?(parsing text: String) {
+    package init?(parsing text: String) {
         switch text {
         case "controller": self = .controller
         case "keyvalue": self = .keyValue
@@ -37,29 +37,29 @@ public struct GroupID: RawRepresentable, Hashable, Comparable, Sendable, CustomS
     }
 
     /// The group that stores topics, placement and members.
-    public static let controller = GroupID(rawValue: 0)
+    package static let controller = GroupID(rawValue: 0)
     /// The key-value store.
-    public static let keyValue = GroupID(rawValue: 1)
+    package static let keyValue = GroupID(rawValue: 1)
     /// The first topic partition's group; the controller hands out the numbers.
-    public static let firstPartition = GroupID(rawValue: 16)
+    package static let firstPartition = GroupID(rawValue: 16)
     /// A reserved id for the echoes that measure round-trip times.
     static let echo = GroupID(rawValue: .max)
 }
 
 /// One node of the cluster, as the stored membership names it.
-public struct Member: Hashable, Sendable {
+package struct Member: Hashable, Sendable {
     /// The member's Raft id. See ``nodeID(for:)`` for founders and ``joining(name:incarnation:address:)`` for later
     /// members.
-    public var id: NodeID
+    package var id: NodeID
     /// The node's name, as given with `--id`.
-    public var name: String
+    package var name: String
     /// The identity of the node's data folder. A wiped node gets a new one.
-    public var incarnation: String
+    package var incarnation: String
     /// host:port of the gRPC listener.
-    public var address: String
+    package var address: String
 
     /// Creates a founding member, whose id is derived from its name.
-    public init(name: String, incarnation: String, address: String) {
+    package init(name: String, incarnation: String, address: String) {
         self.id = Member.nodeID(for: name)
         self.name = name
         self.incarnation = incarnation
@@ -67,7 +67,7 @@ public struct Member: Hashable, Sendable {
     }
 
     /// Creates a member with a known id.
-    public init(id: NodeID, name: String, incarnation: String, address: String) {
+    package init(id: NodeID, name: String, incarnation: String, address: String) {
         self.id = id
         self.name = name
         self.incarnation = incarnation
@@ -78,24 +78,24 @@ public struct Member: Hashable, Sendable {
     ///
     /// Its id also depends on the incarnation. A wiped node has forgotten its votes, so Raft must treat it as a new
     /// member even under its old name.
-    public static func joining(name: String, incarnation: String, address: String) -> Member {
+    package static func joining(name: String, incarnation: String, address: String) -> Member {
         Member(
             id: nodeID(for: "\(name)\u{0}\(incarnation)"), name: name, incarnation: incarnation, address: address)
     }
 
     /// The member's name and address, for redirecting clients.
-    public var memberAddress: MemberAddress { MemberAddress(name: name, address: address) }
+    package var memberAddress: MemberAddress { MemberAddress(name: name, address: address) }
 
     /// The number by which Raft knows a name: FNV-1a, 64 bits, never 0. Two names of one cluster that collide are
     /// refused when the cluster forms.
-    public static func nodeID(for name: String) -> NodeID {
+    package static func nodeID(for name: String) -> NodeID {
         let hash = fnv1a(Array(name.utf8))
         return NodeID(hash == 0 ? 1 : hash)
     }
 }
 
 /// 64-bit FNV-1a: stable over processes and machines, unlike Swift's `Hasher`. Not for hostile input.
-public func fnv1a(_ bytes: [UInt8], seed: UInt64 = 0xcbf2_9ce4_8422_2325) -> UInt64 {
+package func fnv1a(_ bytes: [UInt8], seed: UInt64 = 0xcbf2_9ce4_8422_2325) -> UInt64 {
     var hash = seed
     for byte in bytes {
         hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01b3
@@ -104,7 +104,7 @@ public func fnv1a(_ bytes: [UInt8], seed: UInt64 = 0xcbf2_9ce4_8422_2325) -> UIn
 }
 
 /// Traffic that must not wait behind other traffic travels on a lane of its own.
-public enum PeerLane: UInt8, Hashable, Sendable, CaseIterable {
+package enum PeerLane: UInt8, Hashable, Sendable, CaseIterable {
     /// Votes, heartbeats, acknowledgements, read confirmations: small, first.
     case control
     /// Entries and forwarded proposals.

@@ -2,7 +2,7 @@
 // applied), or invalid (never retry).
 
 /// A failed client request.
-public enum RequestError: Error, Hashable, Sendable {
+package enum RequestError: Error, Hashable, Sendable {
     /// Not applied: this node does not lead the group. `leader` is the node to ask, when known.
     case notLeader(leader: MemberAddress?)
     /// Not applied: no leader, no quorum, shutting down, or too busy. Safe to retry.
@@ -16,31 +16,31 @@ public enum RequestError: Error, Hashable, Sendable {
 
     /// What is wrong with a request. Each module names its own kinds; their numbers travel between nodes and never
     /// change (Docs/Formats/peer-messages.md).
-    public struct Invalid: RawRepresentable, Hashable, Sendable {
+    package struct Invalid: RawRepresentable, Hashable, Sendable {
         /// The wire code, 16 or above. Smaller codes belong to the other cases of ``RequestError``.
-        public let rawValue: UInt8
+        package let rawValue: UInt8
         /// Creates a kind from its wire code.
-        public init(rawValue: UInt8) { self.rawValue = rawValue }
+        package init(rawValue: UInt8) { self.rawValue = rawValue }
 
         /// A command, or a value in it, is larger than the log takes.
-        public static let valueTooLong = Invalid(rawValue: 18)
+        package static let valueTooLong = Invalid(rawValue: 18)
         /// The request's bytes can't be decoded.
-        public static let corruptBatch = Invalid(rawValue: 23)
+        package static let corruptBatch = Invalid(rawValue: 23)
         /// A change of the members that the cluster can't make.
-        public static let membership = Invalid(rawValue: 30)
+        package static let membership = Invalid(rawValue: 30)
         /// A member of the cluster is of a version that can't do this yet.
-        public static let unsupported = Invalid(rawValue: 38)
+        package static let unsupported = Invalid(rawValue: 38)
     }
 }
 
 /// Where a member can be reached.
-public struct MemberAddress: Hashable, Sendable {
+package struct MemberAddress: Hashable, Sendable {
     /// The member's name, as given with `--id`.
-    public var name: String
+    package var name: String
     /// host:port of its gRPC listener.
-    public var address: String
+    package var address: String
     /// Pairs a member's name with its address.
-    public init(name: String, address: String) {
+    package init(name: String, address: String) {
         self.name = name
         self.address = address
     }
@@ -48,7 +48,7 @@ public struct MemberAddress: Hashable, Sendable {
 
 extension RequestError: CustomStringConvertible {
     /// The error message for the client. A refusal that repeats a very long name is shortened.
-    public var description: String {
+    package var description: String {
         switch self {
         case .notLeader(let leader?): "this node does not lead; ask \(leader.name) at \(leader.address)"
         case .notLeader(nil): "no leader is known yet; try again in a moment"

@@ -3,7 +3,7 @@
 import Base
 
 /// How a group's partitions are divided among its members.
-public enum Assignor: String, Hashable, Sendable, CaseIterable {
+package enum Assignor: String, Hashable, Sendable, CaseIterable {
     /// If all members read the same topics, their partition counts differ by at most one. Previous owners are
     /// preferred.
     case uniform

@@ -3,7 +3,7 @@
 import Base
 
 /// The protocol of a group's members.
-public enum GroupType: UInt8, Hashable, Sendable {
+package enum GroupType: UInt8, Hashable, Sendable {
     /// No member has ever joined: its consumers assign partitions to themselves.
     case simple
     /// The coordinator assigns partitions (KIP-848).

@@ -4,11 +4,11 @@
 import Base
 
 /// One change of the stored state.
-public struct GroupChange: Hashable, Sendable {
+package struct GroupChange: Hashable, Sendable {
     /// The key in the coordinator's store.
-    public let key: [UInt8]
+    package let key: [UInt8]
     /// The new value; nil deletes the key.
-    public let value: [UInt8]?
+    package let value: [UInt8]?
 }
 
 enum GroupKey: Hashable {

@@ -2,7 +2,7 @@
 // included, so that all replicas come to the same result.
 
 /// One log entry of a coordinator.
-public enum GroupCommand: Hashable, Sendable {
+package enum GroupCommand: Hashable, Sendable {
     /// A member of a group with server-side assignment joins, reports or leaves.
     case heartbeat(GroupHeartbeat)
     /// Stores offsets.
@@ -26,39 +26,39 @@ public enum GroupCommand: Hashable, Sendable {
 }
 
 /// A heartbeat as in KIP-848. Nil for topics, assignor or partitions means no change since the last heartbeat.
-public struct GroupHeartbeat: Hashable, Sendable {
+package struct GroupHeartbeat: Hashable, Sendable {
     /// The group.
-    public var group: String
+    package var group: String
     /// A random name that the client chose when it started.
-    public var memberID: String
+    package var memberID: String
     /// The member's epoch; 0 joins, -1 leaves, -2 leaves as a static member that comes back soon.
-    public var memberEpoch: Int32
+    package var memberEpoch: Int32
     /// The name of a static member, the same after a restart.
-    public var instanceID: String?
+    package var instanceID: String?
     /// What the client calls itself.
-    public var clientID: String
+    package var clientID: String
     /// Where the client runs.
-    public var clientHost: String
+    package var clientHost: String
     /// How long the member may take to give partitions up.
-    public var rebalanceTimeoutMs: UInt32 = 60_000
+    package var rebalanceTimeoutMs: UInt32 = 60_000
     /// How long the member may be silent.
-    public var sessionTimeoutMs: UInt32 = 10_000
+    package var sessionTimeoutMs: UInt32 = 10_000
     /// Names of the topics that the member reads; needed to join.
-    public var subscribedTopics: [String]?
+    package var subscribedTopics: [String]?
     /// The assignor that the member prefers.
-    public var assignor: String?
+    package var assignor: String?
     /// The partitions that the member reads now. Partitions that it was told to give up are free once they are missing
     /// here, so the client stops reading and commits first.
-    public var ownedPartitions: [TopicPartition]?
+    package var ownedPartitions: [TopicPartition]?
     /// The leader's time in milliseconds.
-    public var time: UInt64
+    package var time: UInt64
     /// The subscribed topics as the leader knows them; topics that it does not know are missing.
-    public var topics: [TopicLayout] = []
+    package var topics: [TopicLayout] = []
     /// Nil for Strata's own clients.
     package var kafka: KafkaMember?
 
     /// Creates a heartbeat. A nil time-out selects the default.
-    public init(
+    package init(
         group: String, memberID: String, memberEpoch: Int32, time: UInt64, instanceID: String? = nil,
         clientID: String = "", clientHost: String = "", rebalanceTimeoutMs: UInt32? = nil,
         sessionTimeoutMs: UInt32? = nil, subscribedTopics: [String]? = nil, assignor: String? = nil,
@@ -80,22 +80,22 @@ public struct GroupHeartbeat: Hashable, Sendable {
 }
 
 /// Offsets to store, all or none.
-public struct OffsetCommit: Hashable, Sendable {
+package struct OffsetCommit: Hashable, Sendable {
     /// The group.
-    public var group: String
+    package var group: String
     /// The member; nil for a consumer that assigns partitions to itself.
-    public var memberID: String?
+    package var memberID: String?
     /// The member's epoch or generation; -1 without a member.
-    public var epoch: Int32
+    package var epoch: Int32
     /// The offsets.
-    public var offsets: [OffsetToCommit]
+    package var offsets: [OffsetToCommit]
     /// The leader's time in milliseconds.
-    public var time: UInt64
+    package var time: UInt64
     /// The least time before the offsets expire, in milliseconds; nil for ``GroupLimits/retentionMs``.
-    public var retentionMs: UInt64?
+    package var retentionMs: UInt64?
 
     /// Creates an offset commit.
-    public init(
+    package init(
         group: String, memberID: String? = nil, epoch: Int32 = -1, offsets: [OffsetToCommit], time: UInt64,
         retentionMs: UInt64? = nil
     ) {
@@ -109,20 +109,20 @@ public struct OffsetCommit: Hashable, Sendable {
 }
 
 /// The next record to read of one partition.
-public struct OffsetToCommit: Hashable, Sendable {
+package struct OffsetToCommit: Hashable, Sendable {
     /// The partition.
-    public var partition: TopicPartition
+    package var partition: TopicPartition
     /// The name of its topic.
-    public var topicName: String
+    package var topicName: String
     /// The offset of the next record to read.
-    public var offset: UInt64
+    package var offset: UInt64
     /// The leader epoch of the last record read; -1 if unknown.
-    public var leaderEpoch: Int32
+    package var leaderEpoch: Int32
     /// A text that the client keeps beside the offset.
-    public var metadata: String
+    package var metadata: String
 
     /// Creates an offset to commit.
-    public init(
+    package init(
         partition: TopicPartition, topicName: String, offset: UInt64, leaderEpoch: Int32 = -1, metadata: String = ""
     ) {
         self.partition = partition
@@ -134,78 +134,78 @@ public struct OffsetToCommit: Hashable, Sendable {
 }
 
 /// Identifies a member by group name and member id.
-public struct GroupMemberName: Hashable, Comparable, Sendable {
+package struct GroupMemberName: Hashable, Comparable, Sendable {
     /// The group.
-    public var group: String
+    package var group: String
     /// The member's id.
-    public var member: String
+    package var member: String
 
     /// Names a member.
-    public init(group: String, member: String) {
+    package init(group: String, member: String) {
         self.group = group
         self.member = member
     }
 
     /// By group, then by member.
-    public static func < (left: Self, right: Self) -> Bool { (left.group, left.member) < (right.group, right.member) }
+    package static func < (left: Self, right: Self) -> Bool { (left.group, left.member) < (right.group, right.member) }
 }
 
 /// The leader's time, and the members whose sessions have timed out.
-public struct GroupTick: Hashable, Sendable {
+package struct GroupTick: Hashable, Sendable {
     /// The leader's time in milliseconds.
-    public var time: UInt64
+    package var time: UInt64
     /// Members whose sessions are over.
-    public var silent: [GroupMemberName]
+    package var silent: [GroupMemberName]
 
     /// Creates a tick.
-    public init(time: UInt64, silent: [GroupMemberName] = []) {
+    package init(time: UInt64, silent: [GroupMemberName] = []) {
         self.time = time
         self.silent = silent
     }
 }
 
 /// What has changed about topics.
-public struct TopicsChange: Hashable, Sendable {
+package struct TopicsChange: Hashable, Sendable {
     /// Topics that are new or have grown.
-    public var topics: [TopicLayout]
+    package var topics: [TopicLayout]
     /// Ids of topics that no longer exist.
-    public var deleted: [UInt64]
+    package var deleted: [UInt64]
 
     /// Creates a change from new or grown topics and deleted ones.
-    public init(topics: [TopicLayout] = [], deleted: [UInt64] = []) {
+    package init(topics: [TopicLayout] = [], deleted: [UInt64] = []) {
         self.topics = topics
         self.deleted = deleted
     }
 }
 
 /// Kafka's JoinGroup.
-public struct ClassicJoin: Hashable, Sendable {
+package struct ClassicJoin: Hashable, Sendable {
     /// The group.
-    public var group: String
+    package var group: String
     /// The member's id. For a client that has none yet, the caller makes a random one.
-    public var memberID: String
+    package var memberID: String
     /// Whether the caller has just generated the member id. An old id that is no longer in the group is refused, so
     /// that the client learns that it has lost its partitions.
-    public var isNew: Bool
+    package var isNew: Bool
     /// The name of a static member, the same after a restart.
-    public var instanceID: String?
+    package var instanceID: String?
     /// What the client calls itself.
-    public var clientID = ""
+    package var clientID = ""
     /// Where the client runs.
-    public var clientHost = ""
+    package var clientHost = ""
     /// How long the member may be silent.
-    public var sessionTimeoutMs: UInt32 = 10_000
+    package var sessionTimeoutMs: UInt32 = 10_000
     /// How long the group waits for this member to join again.
-    public var rebalanceTimeoutMs: UInt32 = 60_000
+    package var rebalanceTimeoutMs: UInt32 = 60_000
     /// The family of protocols, "consumer" for consumers.
-    public var protocolType: String
+    package var protocolType: String
     /// The protocols that the member knows, the preferred one first.
-    public var protocols: [ClassicProtocol]
+    package var protocols: [ClassicProtocol]
     /// The leader's time in milliseconds.
-    public var time: UInt64
+    package var time: UInt64
 
     /// Creates a join request; set the remaining properties as needed.
-    public init(
+    package init(
         group: String, memberID: String, isNew: Bool, protocolType: String, protocols: [ClassicProtocol],
         time: UInt64 = 0
     ) {
@@ -219,37 +219,37 @@ public struct ClassicJoin: Hashable, Sendable {
 }
 
 /// A protocol that a classic member offers.
-public struct ClassicProtocol: Hashable, Sendable {
+package struct ClassicProtocol: Hashable, Sendable {
     /// Its name, such as "range".
-    public var name: String
+    package var name: String
     /// Bytes for the group's leader.
-    public var metadata: [UInt8]
+    package var metadata: [UInt8]
 
     /// Creates a protocol offer.
-    public init(name: String, metadata: [UInt8]) {
+    package init(name: String, metadata: [UInt8]) {
         self.name = name
         self.metadata = metadata
     }
 }
 
 /// Kafka's SyncGroup.
-public struct ClassicSync: Hashable, Sendable {
+package struct ClassicSync: Hashable, Sendable {
     /// The group.
-    public var group: String
+    package var group: String
     /// The member's id.
-    public var memberID: String
+    package var memberID: String
     /// The name of a static member.
-    public var instanceID: String?
+    package var instanceID: String?
     /// The generation from the join response.
-    public var generation: Int32
+    package var generation: Int32
     /// From the group's leader: what each member gets. Empty from everybody else.
-    public var assignments: [ClassicAssignment]
+    package var assignments: [ClassicAssignment]
     /// The protocol that the member expects, if it says so. The leader checks both; they are not in the log.
     package var protocolType: String?
     package var protocolName: String?
 
     /// Creates a sync request.
-    public init(
+    package init(
         group: String, memberID: String, instanceID: String? = nil, generation: Int32,
         assignments: [ClassicAssignment] = []
     ) {
@@ -262,32 +262,32 @@ public struct ClassicSync: Hashable, Sendable {
 }
 
 /// What the leader of a classic group gives to one member.
-public struct ClassicAssignment: Hashable, Sendable {
+package struct ClassicAssignment: Hashable, Sendable {
     /// The member's id.
-    public var memberID: String
+    package var memberID: String
     /// Bytes for this member.
-    public var assignment: [UInt8]
+    package var assignment: [UInt8]
 
     /// Creates one member's assignment.
-    public init(memberID: String, assignment: [UInt8]) {
+    package init(memberID: String, assignment: [UInt8]) {
         self.memberID = memberID
         self.assignment = assignment
     }
 }
 
 /// Kafka's LeaveGroup, for one member.
-public struct ClassicLeave: Hashable, Sendable {
+package struct ClassicLeave: Hashable, Sendable {
     /// The group.
-    public var group: String
+    package var group: String
     /// The member's id; may be empty when the instance id names the member.
-    public var memberID: String
+    package var memberID: String
     /// The name of a static member.
-    public var instanceID: String?
+    package var instanceID: String?
     /// The leader's time in milliseconds.
-    public var time: UInt64
+    package var time: UInt64
 
     /// Creates a leave request.
-    public init(group: String, memberID: String, instanceID: String? = nil, time: UInt64 = 0) {
+    package init(group: String, memberID: String, instanceID: String? = nil, time: UInt64 = 0) {
         self.group = group
         self.memberID = memberID
         self.instanceID = instanceID

@@ -4,7 +4,7 @@ import Base
 
 extension GroupCommand {
     /// The command as bytes.
-    public var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var writer = ByteWriter()
         switch self {
         case .heartbeat(let value):
@@ -26,7 +26,7 @@ extension GroupCommand {
     }
 
     /// Decodes a command; nil if it is malformed or unknown.
-    public init?(_ bytes: ArraySlice<UInt8>) {
+    package init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
         guard let tag = reader.read(UInt8.self), let command = Self.read(tag: tag, from: &reader), reader.isAtEnd else {
             return nil

@@ -2,22 +2,22 @@
 // changes the state.
 
 /// What a member of a group with server-side assignment does next.
-public struct HeartbeatAnswer: Hashable, Sendable {
+package struct HeartbeatAnswer: Hashable, Sendable {
     /// The member.
-    public let memberID: String
+    package let memberID: String
     /// The epoch for the next heartbeat and for commits.
-    public let memberEpoch: Int32
+    package let memberEpoch: Int32
     /// The partitions to read. The client gives up all others, and then reports what it owns.
-    public let assignment: [TopicPartition]
+    package let assignment: [TopicPartition]
     /// The time until the next heartbeat: a third of the session time-out, or at most 250 ms while the member waits for
     /// other members to release partitions.
-    public let heartbeatIntervalMs: UInt32
+    package let heartbeatIntervalMs: UInt32
 
     static let waitingIntervalMs: UInt32 = 250
 }
 
 /// The answer to a classic join or sync, which may have to wait for other members.
-public enum ClassicAnswer<Value: Hashable & Sendable>: Hashable, Sendable {
+package enum ClassicAnswer<Value: Hashable & Sendable>: Hashable, Sendable {
     /// Ask again after the group's next command.
     case waiting
     /// The answer.
@@ -25,35 +25,35 @@ public enum ClassicAnswer<Value: Hashable & Sendable>: Hashable, Sendable {
 }
 
 /// The answer to a classic join.
-public struct ClassicJoined: Hashable, Sendable {
+package struct ClassicJoined: Hashable, Sendable {
     /// The generation that has begun.
-    public let generation: Int32
+    package let generation: Int32
     /// The protocol that all members know.
-    public let protocolName: String
+    package let protocolName: String
     /// The member that assigns the partitions.
-    public let leader: String
+    package let leader: String
     /// The member that joined.
-    public let memberID: String
+    package let memberID: String
     /// For the leader: all members with their metadata. Empty for the others.
-    public let members: [Member]
+    package let members: [Member]
     /// Whether the existing assignments stay, as after a static leader's restart.
     ///
     /// JoinGroup before version 9 can't express this, so those clients must be told that another member leads.
-    public let keepsAssignments: Bool
+    package let keepsAssignments: Bool
 
     /// One member as its leader sees it.
-    public struct Member: Hashable, Sendable {
+    package struct Member: Hashable, Sendable {
         /// The member's id.
-        public let id: String
+        package let id: String
         /// The name of a static member.
-        public let instanceID: String?
+        package let instanceID: String?
         /// What the member said about itself in the chosen protocol.
-        public let metadata: [UInt8]
+        package let metadata: [UInt8]
     }
 }
 
 /// What a group is doing.
-public enum GroupState: String, Hashable, Sendable {
+package enum GroupState: String, Hashable, Sendable {
     /// No members.
     case empty = "Empty"
     /// Partitions are on their way from one member to another.
@@ -67,52 +67,52 @@ public enum GroupState: String, Hashable, Sendable {
 }
 
 /// A group for an administrator.
-public struct GroupDescription: Hashable, Sendable {
+package struct GroupDescription: Hashable, Sendable {
     /// The group's name.
-    public let name: String
+    package let name: String
     /// The protocol of its members.
-    public let type: GroupType
+    package let type: GroupType
     /// The group's rebalance state.
-    public let state: GroupState
+    package let state: GroupState
     /// The group epoch, which is the target assignment's too; the generation of a classic group.
-    public let epoch: Int32
+    package let epoch: Int32
     /// The assignor, or the classic protocol.
-    public let assignor: String
+    package let assignor: String
     /// The classic protocol's type, "consumer" for groups with server-side assignment.
-    public let protocolType: String
+    package let protocolType: String
     /// The members by id.
-    public let members: [GroupMemberDescription]
+    package let members: [GroupMemberDescription]
 }
 
 /// A member for an administrator.
-public struct GroupMemberDescription: Hashable, Sendable {
+package struct GroupMemberDescription: Hashable, Sendable {
     /// The member's id.
-    public let id: String
+    package let id: String
     /// The name of a static member.
-    public let instanceID: String?
+    package let instanceID: String?
     /// What the client calls itself.
-    public let clientID: String
+    package let clientID: String
     /// Where the client runs.
-    public let clientHost: String
+    package let clientHost: String
     /// The member's epoch; the generation in a classic group.
-    public let epoch: Int32
+    package let epoch: Int32
     /// The topics that it reads.
-    public var subscribedTopics: [String] = []
+    package var subscribedTopics: [String] = []
     /// The partitions that it may read.
-    public var assignment: [TopicPartition] = []
+    package var assignment: [TopicPartition] = []
     /// The member's target assignment.
-    public var target: [TopicPartition] = []
+    package var target: [TopicPartition] = []
     /// The metadata of a classic member in the chosen protocol.
-    public var classicMetadata: [UInt8] = []
+    package var classicMetadata: [UInt8] = []
     /// The assignment of a classic member.
-    public var classicAssignment: [UInt8] = []
+    package var classicAssignment: [UInt8] = []
     /// Nil unless it speaks Kafka's consumer protocol.
     package var kafka: KafkaMember?
 }
 
 extension GroupCoordinator {
     /// What a member with server-side assignment does next.
-    public func heartbeatAnswer(group: String, member id: String) throws(GroupError) -> HeartbeatAnswer {
+    package func heartbeatAnswer(group: String, member id: String) throws(GroupError) -> HeartbeatAnswer {
         guard let member = groups[group]?.consumer.members[id] else { throw .unknownMember(group: group, member: id) }
         let interval = member.sessionTimeoutMs / 3
         let isWaiting = !member.target.isSubset(of: member.assigned)
@@ -124,7 +124,7 @@ extension GroupCoordinator {
     /// The answer to the join that a member has sent.
     ///
     /// - Throws: ``GroupError/rebalanceInProgress(group:)`` when another rebalance began meanwhile: join again.
-    public func joinAnswer(group: String, member id: String) throws(GroupError) -> ClassicAnswer<ClassicJoined> {
+    package func joinAnswer(group: String, member id: String) throws(GroupError) -> ClassicAnswer<ClassicJoined> {
         guard let classic = groups[group]?.classic, let member = classic.members[id] else {
             throw .unknownMember(group: group, member: id)
         }
@@ -146,7 +146,7 @@ extension GroupCoordinator {
     }
 
     /// The assignment that a member has asked for with a sync.
-    public func syncAnswer(
+    package func syncAnswer(
         group: String, member id: String, instanceID: String? = nil, generation: Int32
     ) throws(GroupError) -> ClassicAnswer<[UInt8]> {
         let classic = groups[group]?.classic ?? ClassicMembership()
@@ -161,7 +161,7 @@ extension GroupCoordinator {
     /// Answers the heartbeat of a classic member, which changes nothing and so is never a command.
     ///
     /// - Throws: what the client has to react to; ``GroupError/rebalanceInProgress(group:)`` asks it to join again.
-    public func checkClassicHeartbeat(
+    package func checkClassicHeartbeat(
         group: String, member id: String, instanceID: String? = nil, generation: Int32
     ) throws(GroupError) {
         let classic = groups[group]?.classic ?? ClassicMembership()
@@ -178,7 +178,7 @@ extension GroupCoordinator {
     /// When the leader proposes the next ``GroupCommand/tick(_:)``, apart from silent members.
     ///
     /// - Complexity: linear in groups and members; ask about once in 100 ms.
-    public var nextDeadline: UInt64? {
+    package var nextDeadline: UInt64? {
         // A group does not expire while a transaction holds offsets of it.
         let inMemory = groups.values.compactMap {
             $0.memberCount == 0 && held.holds(group: $0.name) ? nil : $0.deadline(limits: limits)
@@ -187,7 +187,7 @@ extension GroupCoordinator {
     }
 
     /// Names of all topics that groups with server-side assignment subscribe to, sorted.
-    public var subscribedTopics: [String] {
+    package var subscribedTopics: [String] {
         groups.values.reduce(into: Set<String>()) { names, group in
             for member in group.consumer.members.values { names.formUnion(member.subscribed) }
         }.sorted()
@@ -197,7 +197,7 @@ extension GroupCoordinator {
     /// deleted ones.
     ///
     /// - Complexity: linear in offsets.
-    public var topicIDs: Set<UInt64> {
+    package var topicIDs: Set<UInt64> {
         groups.values.reduce(into: Set(held.holding.flatMap(\.offsets).map(\.offset.value.partition.topic))) {
             ids, group in
             ids.formUnion(group.consumer.topics.values.lazy.map(\.id))
@@ -206,12 +206,12 @@ extension GroupCoordinator {
     }
 
     /// The topics that one member reads, for the layouts of its next heartbeat.
-    public func subscribedTopics(group: String, member: String) -> [String] {
+    package func subscribedTopics(group: String, member: String) -> [String] {
         groups[group]?.consumer.members[member]?.subscribed ?? []
     }
 
     /// All members with their session time-outs in milliseconds, by name.
-    public var sessionTimeouts: [(name: GroupMemberName, milliseconds: UInt32)] {
+    package var sessionTimeouts: [(name: GroupMemberName, milliseconds: UInt32)] {
         groups.values.sorted { $0.name < $1.name }.flatMap { group in
             let consumers = group.consumer.members.values.map { ($0.id, $0.sessionTimeoutMs) }
             let classics = group.classic.members.values.map { ($0.id, $0.sessionTimeoutMs) }
@@ -222,14 +222,14 @@ extension GroupCoordinator {
     }
 
     /// The session time-out of a member in milliseconds; nil when it is not in its group.
-    public func sessionTimeoutMs(of name: GroupMemberName) -> UInt32? {
+    package func sessionTimeoutMs(of name: GroupMemberName) -> UInt32? {
         guard let group = groups[name.group] else { return nil }
         return group.consumer.members[name.member]?.sessionTimeoutMs
             ?? group.classic.members[name.member]?.sessionTimeoutMs
     }
 
     /// A classic member's session time-out in milliseconds; nil unless `generation` is the current one.
-    public func classicSessionTimeoutMs(of name: GroupMemberName, generation: Int32) -> UInt32? {
+    package func classicSessionTimeoutMs(of name: GroupMemberName, generation: Int32) -> UInt32? {
         guard let group = groups[name.group], group.type == .classic, group.classic.generation == generation else {
             return nil
         }
@@ -247,7 +247,7 @@ extension GroupCoordinator {
     }
 
     /// The committed offsets of a group by partition; empty when there is no such group.
-    public func committedOffsets(of group: String) -> [CommittedOffset] {
+    package func committedOffsets(of group: String) -> [CommittedOffset] {
         self.group(spelled: group)?.offsets.sorted.filter { !$0.value.isCleared } ?? []
     }
 
@@ -260,18 +260,18 @@ extension GroupCoordinator {
     package var heldTransactions: [HeldTransaction] { held.holding }
 
     /// The committed offset of one partition.
-    public func committedOffset(of group: String, _ partition: TopicPartition) -> CommittedOffset? {
+    package func committedOffset(of group: String, _ partition: TopicPartition) -> CommittedOffset? {
         (self.group(spelled: group)?.offsets.entries[partition]).flatMap { $0.value.isCleared ? nil : $0 }
     }
 
     /// The names of all groups, in order.
-    public var groupNames: [String] { groups.keys.sorted() }
+    package var groupNames: [String] { groups.keys.sorted() }
 
     /// All groups by name.
-    public var allGroups: [GroupDescription] { groupNames.compactMap { group($0) } }
+    package var allGroups: [GroupDescription] { groupNames.compactMap { group($0) } }
 
     /// Describes a group; nil when there is none.
-    public func group(_ name: String) -> GroupDescription? {
+    package func group(_ name: String) -> GroupDescription? {
         guard let group = group(spelled: name) else { return nil }
         let isClassic = group.type == .classic
         return GroupDescription(

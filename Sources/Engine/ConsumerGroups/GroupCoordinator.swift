@@ -3,7 +3,7 @@
 import Base
 
 /// What an applied command answers.
-public enum GroupResult: Hashable, Sendable {
+package enum GroupResult: Hashable, Sendable {
     /// The command was applied.
     case done
     /// The answer to a heartbeat.
@@ -14,9 +14,9 @@ public enum GroupResult: Hashable, Sendable {
 ///
 /// Apply every committed ``GroupCommand`` in order and write ``drainChanges()`` to the store together with the entry's
 /// index. Every replica must have the same ``GroupLimits``.
-public struct GroupCoordinator: Sendable {
+package struct GroupCoordinator: Sendable {
     /// The bounds that commands are checked against.
-    public private(set) var limits: GroupLimits
+    package private(set) var limits: GroupLimits
     /// The limits of a command without settings.
     package let fixedLimits: GroupLimits
     private var settings: CoordinatorSettings?
@@ -26,7 +26,7 @@ public struct GroupCoordinator: Sendable {
     private var changes: [GroupChange] = []
 
     /// A coordinator without groups.
-    public init(limits: GroupLimits) { (self.limits, fixedLimits) = (limits, limits) }
+    package init(limits: GroupLimits) { (self.limits, fixedLimits) = (limits, limits) }
 
     /// Adopts a leader's settings as the limits for the next command. Call it before each command, with those of that
     /// command.
@@ -40,7 +40,7 @@ public struct GroupCoordinator: Sendable {
     ///   - limits: the bounds for new commands.
     ///   - records: all keys and values that ``GroupCoordinator/drainChanges()`` left in the store.
     /// - Throws: ``GroupError/corruptRecord(_:)`` with the record that can't be read.
-    public init(
+    package init(
         limits: GroupLimits, records: some Sequence<(key: [UInt8], value: [UInt8])>
     ) throws(GroupError) {
         self.init(limits: limits)
@@ -70,13 +70,13 @@ public struct GroupCoordinator: Sendable {
     }
 
     /// Returns the store changes since the last call. If a key appears twice, the later change wins.
-    public mutating func drainChanges() -> [GroupChange] {
+    package mutating func drainChanges() -> [GroupChange] {
         defer { changes = [] }
         return changes + held.drainChanges()
     }
 
     /// Applies one committed command.
-    public mutating func apply(_ command: GroupCommand) -> Result<GroupResult, GroupError> {
+    package mutating func apply(_ command: GroupCommand) -> Result<GroupResult, GroupError> {
         do throws(GroupError) {
             switch command {
             case .heartbeat(let heartbeat): return .success(try apply(heartbeat))
@@ -158,7 +158,7 @@ public struct GroupCoordinator: Sendable {
     }
 
     /// Whether applying the heartbeat would change nothing, so that the leader can answer it without a log entry.
-    public func isKeepAlive(_ heartbeat: GroupHeartbeat) -> Bool {
+    package func isKeepAlive(_ heartbeat: GroupHeartbeat) -> Bool {
         guard let group = groups[heartbeat.group], (try? check(heartbeat)) != nil else { return false }
         return group.consumer.isKeepAlive(bounded(heartbeat), limits: limits)
     }

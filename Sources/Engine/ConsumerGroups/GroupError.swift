@@ -2,7 +2,7 @@
 // refused command has changed nothing.
 
 /// A refusal by ``GroupCoordinator``.
-public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The member is not in the group: its session ended, it left, or it never joined.
     case unknownMember(group: String, member: String)
     /// The member's epoch is neither its present nor its previous one, or it owns partitions that are not its own.
@@ -48,7 +48,7 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
     case corruptRecord(String)
 
     /// The error number of Kafka's protocol.
-    public var code: Int16 {
+    package var code: Int16 {
         switch self {
         case .unknownMember: 25
         case .fencedMemberEpoch: 110
@@ -73,7 +73,7 @@ public enum GroupError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     /// A message for the client, in most cases with a remedy.
-    public var description: String {
+    package var description: String {
         switch self {
         case .unknownMember(let group, let member):
             "member \(member) is not in group \(group); give up all partitions and join again"

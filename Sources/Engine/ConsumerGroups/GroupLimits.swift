@@ -2,50 +2,50 @@
 // coordinator must have the same ones.
 
 /// The limits that a ``GroupCoordinator`` enforces.
-public struct GroupLimits: Hashable, Sendable {
+package struct GroupLimits: Hashable, Sendable {
     /// The most groups that one coordinator has in memory. A further group moves up to a hundredth of them to disk: the
     /// oldest without members. If none can be moved, the new group is refused.
-    public var groupsMax = 10_000
+    package var groupsMax = 10_000
     /// Members of one group.
-    public var membersPerGroupMax = 1_000
+    package var membersPerGroupMax = 1_000
     /// Topics that one member subscribes to.
-    public var subscribedTopicsMax = 1_000
+    package var subscribedTopicsMax = 1_000
     /// Partitions of one topic that are assigned. Higher partitions stay unassigned.
-    public var partitionsPerTopicMax = 10_000
+    package var partitionsPerTopicMax = 10_000
     /// Partitions of all topics that a group reads. A larger subscription is refused with `POLICY_VIOLATION`; if topics
     /// grow past the limit later, the extra partitions stay unassigned.
-    public var partitionsPerGroupMax = 100_000
+    package var partitionsPerGroupMax = 100_000
     /// Bytes of a member's, instance's, client's, host's, topic's or protocol's name.
-    public var nameBytesMax = 255
+    package var nameBytesMax = 255
     /// Bytes of subscriptions, classic metadata and classic assignments of one group, together. A request that would
     /// exceed it gets `POLICY_VIOLATION`.
-    public var groupBytesMax = 8 << 20
+    package var groupBytesMax = 8 << 20
     /// The most offsets that one group keeps. A commit that would add more gets `POLICY_VIOLATION`.
-    public var offsetsPerGroupMax = 100_000
+    package var offsetsPerGroupMax = 100_000
     /// Bytes of the text beside a committed offset.
-    public var offsetMetadataBytesMax = 4_096
+    package var offsetMetadataBytesMax = 4_096
     /// The most protocols that a classic member offers. A join with more gets `POLICY_VIOLATION`.
-    public var classicProtocolsMax = 16
+    package var classicProtocolsMax = 16
     /// The most bytes of one classic protocol's metadata. A join with more gets `POLICY_VIOLATION`.
-    public var classicMetadataBytesMax = 256 << 10
+    package var classicMetadataBytesMax = 256 << 10
     /// The session timeouts that a member may ask for, in milliseconds. From feature level 8 on, `--group-session-max`
     /// replaces the upper bound.
-    public var sessionTimeoutMs: ClosedRange<UInt32> = 1_000...300_000
+    package var sessionTimeoutMs: ClosedRange<UInt32> = 1_000...300_000
     /// The longest time that a rebalance waits for a member before it removes the member, in milliseconds. Longer
     /// timeouts are clamped. It applies only below feature level 8.
-    public var rebalanceTimeoutMsMax: UInt32 = 1_800_000
+    package var rebalanceTimeoutMsMax: UInt32 = 1_800_000
     /// How long a group without members keeps its offsets, in milliseconds.
-    public var retentionMs: UInt64 = 7 * 24 * 3_600 * 1_000
+    package var retentionMs: UInt64 = 7 * 24 * 3_600 * 1_000
     /// How long a group with neither members nor offsets stays at most, in milliseconds.
     var bareRetentionMsMax: UInt64 = .max
     /// How long an empty classic group waits for more members after the first, in milliseconds.
-    public var initialRebalanceDelayMs: UInt32 = 3_000
+    package var initialRebalanceDelayMs: UInt32 = 3_000
 
     /// Bytes of a group's name: its length is one byte in the stored keys.
-    public static let groupNameBytesMax = 255
+    package static let groupNameBytesMax = 255
 
     /// Creates the default limits.
-    public init() {}
+    package init() {}
 
     func check(group name: String) throws(GroupError) {
         if name.isEmpty { throw .invalidGroup("it is empty") }

@@ -2,11 +2,11 @@
 // time-out.
 
 /// The sessions of all members, at the leader. Times are in milliseconds of any clock that does not go back.
-public struct GroupSessions: Sendable {
+package struct GroupSessions: Sendable {
     private var ends: [GroupMemberName: UInt64] = [:]
 
     /// Begins a leader's term: every member has its full session time-out from now on.
-    public init(_ coordinator: GroupCoordinator, time: UInt64) {
+    package init(_ coordinator: GroupCoordinator, time: UInt64) {
         for (name, milliseconds) in coordinator.sessionTimeouts { ends[name] = time.after(milliseconds) }
     }
 
@@ -14,7 +14,7 @@ public struct GroupSessions: Sendable {
     ///
     /// Call it for requests that keep a member alive, including a static member's temporary leave. Also call it while a
     /// classic join or sync waits for its answer, because clients send no heartbeats then.
-    public mutating func noteContact(_ name: GroupMemberName, sessionTimeoutMs: UInt32, time: UInt64) {
+    package mutating func noteContact(_ name: GroupMemberName, sessionTimeoutMs: UInt32, time: UInt64) {
         ends[name] = time.after(sessionTimeoutMs)
     }
 
@@ -22,7 +22,7 @@ public struct GroupSessions: Sendable {
     /// has removed them or their sessions are extended.
     ///
     /// - Complexity: linear in members.
-    public mutating func silentMembers(in coordinator: GroupCoordinator, time: UInt64) -> [GroupMemberName] {
+    package mutating func silentMembers(in coordinator: GroupCoordinator, time: UInt64) -> [GroupMemberName] {
         let due = ends.filter { $0.value <= time }.map(\.key).sorted()
         var silent: [GroupMemberName] = []
         for name in due {

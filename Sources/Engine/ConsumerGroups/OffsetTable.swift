@@ -3,13 +3,13 @@
 import Base
 
 /// Where a group goes on reading a partition.
-public struct CommittedOffset: Hashable, Sendable {
+package struct CommittedOffset: Hashable, Sendable {
     /// What was committed.
-    public let value: OffsetToCommit
+    package let value: OffsetToCommit
     /// The leader's time at the commit, in milliseconds.
-    public let commitTime: UInt64
+    package let commitTime: UInt64
     /// The earliest time at which the offset may expire, in milliseconds.
-    public let expiresAt: UInt64
+    package let expiresAt: UInt64
 }
 
 extension OffsetToCommit {

@@ -2,35 +2,35 @@
 import Base
 
 /// One partition of a topic.
-public struct TopicPartition: Hashable, Comparable, Sendable {
+package struct TopicPartition: Hashable, Comparable, Sendable {
     /// The topic's id, which no later topic of the same name has.
-    public var topic: UInt64
+    package var topic: UInt64
     /// The partition's number, from 0.
-    public var partition: UInt32
+    package var partition: UInt32
 
     /// Names a partition.
-    public init(topic: UInt64, partition: UInt32) {
+    package init(topic: UInt64, partition: UInt32) {
         self.topic = topic
         self.partition = partition
     }
 
     /// By topic, then by number.
-    public static func < (left: Self, right: Self) -> Bool {
+    package static func < (left: Self, right: Self) -> Bool {
         left.topic == right.topic ? left.partition < right.partition : left.topic < right.topic
     }
 }
 
 /// A topic as the coordinator's leader knows it.
-public struct TopicLayout: Hashable, Sendable {
+package struct TopicLayout: Hashable, Sendable {
     /// The topic's name.
-    public var name: String
+    package var name: String
     /// The topic's id.
-    public var id: UInt64
+    package var id: UInt64
     /// How many partitions it has; this number never shrinks.
-    public var partitions: UInt32
+    package var partitions: UInt32
 
     /// Describes a topic.
-    public init(name: String, id: UInt64, partitions: UInt32) {
+    package init(name: String, id: UInt64, partitions: UInt32) {
         self.name = name
         self.id = id
         self.partitions = partitions

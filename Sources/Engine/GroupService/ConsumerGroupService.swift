@@ -1,27 +1,27 @@
 // Consumer groups as front ends see them: requests and answers, no sockets, no Raft. Completions run on an engine
 // thread or inside the call: they must not block, and hop elsewhere before doing real work.
-public import Cluster
-public import ConsumerGroups
+package import Cluster
+package import ConsumerGroups
 
 /// An offset to commit or set, with its topic given by name.
-public struct NamedOffset: Hashable, Sendable {
+package struct NamedOffset: Hashable, Sendable {
     /// The topic's name.
-    public var topic: String
+    package var topic: String
     /// The topic's id; 0: whichever topic has the name now.
-    public var topicID: UInt64
+    package var topicID: UInt64
     /// The partition's number.
-    public var partition: UInt32
+    package var partition: UInt32
     /// The offset of the next record to read.
-    public var offset: UInt64
+    package var offset: UInt64
     /// The leader epoch of the last record read; -1 if unknown.
-    public var leaderEpoch: Int32
+    package var leaderEpoch: Int32
     /// A text that is kept beside the offset.
-    public var metadata: String
+    package var metadata: String
     /// Whether the partition is to have no offset, whatever the other fields say.
     package var clears: Bool = false
 
     /// Creates an offset to commit or set.
-    public init(
+    package init(
         topic: String, topicID: UInt64 = 0, partition: UInt32, offset: UInt64, leaderEpoch: Int32 = -1,
         metadata: String = ""
     ) {
@@ -35,22 +35,22 @@ public struct NamedOffset: Hashable, Sendable {
 }
 
 /// What one consumer commits.
-public struct NamedCommit: Hashable, Sendable {
+package struct NamedCommit: Hashable, Sendable {
     /// The group.
-    public var group: String
+    package var group: String
     /// The member id; nil for a consumer that assigns partitions to itself.
-    public var member: String?
+    package var member: String?
     /// The member's epoch; -1 without a member.
-    public var epoch: Int32
+    package var epoch: Int32
     /// The offsets.
-    public var offsets: [NamedOffset]
+    package var offsets: [NamedOffset]
     /// The name of a static member of a classic group.
     package var instanceID: String?
     /// The least time before the offsets expire, in milliseconds; nil for the default.
     package var retentionMs: UInt64?
 
     /// Creates one consumer's commit.
-    public init(group: String, member: String? = nil, epoch: Int32 = -1, offsets: [NamedOffset]) {
+    package init(group: String, member: String? = nil, epoch: Int32 = -1, offsets: [NamedOffset]) {
         self.group = group
         self.member = member
         self.epoch = epoch
@@ -59,16 +59,16 @@ public struct NamedCommit: Hashable, Sendable {
 }
 
 /// The groups of the coordinators on one node.
-public struct GroupListing: Hashable, Sendable {
+package struct GroupListing: Hashable, Sendable {
     /// The groups, sorted by name.
-    public var groups: [GroupDescription]
+    package var groups: [GroupDescription]
     /// The coordinators that this listing covers. Ask other nodes for the rest.
-    public var coordinators: [UInt32]
+    package var coordinators: [UInt32]
     /// How many coordinators there are; 0: no group was ever made.
-    public var coordinatorCount: UInt32
+    package var coordinatorCount: UInt32
 
     /// Creates a listing.
-    public init(groups: [GroupDescription], coordinators: [UInt32], coordinatorCount: UInt32) {
+    package init(groups: [GroupDescription], coordinators: [UInt32], coordinatorCount: UInt32) {
         self.groups = groups
         self.coordinators = coordinators
         self.coordinatorCount = coordinatorCount
@@ -76,15 +76,15 @@ public struct GroupListing: Hashable, Sendable {
 }
 
 /// How far a group is behind.
-public struct GroupLag: Hashable, Sendable {
+package struct GroupLag: Hashable, Sendable {
     /// The group's name.
-    public var group: String
+    package var group: String
     /// ``knownRecords``, or 0 if they are unknown.
-    public var records: UInt64
+    package var records: UInt64
     /// Records that the group can still read, in the partitions whose offsets this node knows; nil if it knows none.
-    public var knownRecords: UInt64?
+    package var knownRecords: UInt64?
     /// Partitions of the group's topics whose offsets this node does not know.
-    public var unknownPartitions: Int
+    package var unknownPartitions: Int
 }
 
 /// The consumer groups of a cluster.
@@ -92,7 +92,7 @@ public struct GroupLag: Hashable, Sendable {
 /// Each group belongs to one coordinator, and only the coordinator's leader accepts changes. Other nodes answer
 /// `notLeader` with the leader's address. A coordinator refuses with `RequestError.invalid`, whose kind has a
 /// `groupErrorCode`.
-public protocol ConsumerGroupService: AnyObject, Sendable {
+package protocol ConsumerGroupService: AnyObject, Sendable {
     /// Handles a member's heartbeat; epoch 0 joins the group.
     ///
     /// The service fills in the heartbeat's time and topics. A cluster's first heartbeat creates the internal topic.

@@ -1,20 +1,20 @@
 // One coordinator on this node: the applied state of its consumer groups and, on the leader, the last contact with each
 // member. The state machine writes the applied state; the service records the contacts. An access to the groups may
 // read the store, so it must never run on the host's thread.
-public import Cluster
-public import ConsumerGroups
+package import Cluster
+package import ConsumerGroups
 import ReplicatedStore
-public import Storage
+package import Storage
 import Synchronization
 
 /// The groups of one partition of the internal topic.
-public final class Coordinator: Sendable {
+package final class Coordinator: Sendable {
     /// The number of the partition: see ``number(for:among:)``.
-    public let number: UInt32
+    package let number: UInt32
     /// The Raft group that replicates it.
-    public let group: GroupID
+    package let group: GroupID
     /// The durable state. The caller must run its `performMaintenance()` regularly.
-    public let store: any KeyValueStore
+    package let store: any KeyValueStore
 
     private struct State {
         var groups: GroupCoordinator
@@ -35,7 +35,7 @@ public final class Coordinator: Sendable {
     private let clock: @Sendable () -> UInt64
 
     /// Loads a coordinator from its store. `clock` returns monotonic nanoseconds.
-    public init(
+    package init(
         number: UInt32, group: GroupID, store: any KeyValueStore, limits: GroupLimits = GroupLimits(),
         clock: @escaping @Sendable () -> UInt64
     ) throws(StorageError) {
@@ -49,7 +49,7 @@ public final class Coordinator: Sendable {
     }
 
     /// Checks that a coordinator can be loaded from a store.
-    public static func check(_ store: any KeyValueStore) throws(StorageError) {
+    package static func check(_ store: any KeyValueStore) throws(StorageError) {
         _ = try GroupStore.load(store, limits: GroupLimits())
     }
 

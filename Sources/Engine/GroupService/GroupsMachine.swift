@@ -1,26 +1,26 @@
 // The state machine of a coordinator's Raft group. Commands are applied by a worker, never on the host's thread: an
 // assignment may take milliseconds, and the store may have been replaced.
-public import Cluster
+package import Cluster
 import ConsumerGroups
 import ReplicatedStore
-public import SegmentedLog
+package import SegmentedLog
 import Storage
 import Synchronization
 
 /// Applies the commands of consumer groups to a ``Coordinator``.
-public final class GroupsMachine: StateMachine {
+package final class GroupsMachine: StateMachine {
     private let coordinator: Coordinator
     private let diagnostics: Diagnostics
     private var owedNanoseconds: UInt64 = 0
     /// The result of each command in the last applied entry.
-    private(set) public var answers: [Result<UInt64, RequestError>] = []
+    private(set) package var answers: [Result<UInt64, RequestError>] = []
     /// The store that sends and installs the coordinator's snapshots.
-    public let snapshotStore: (any SnapshotStore)?
+    package let snapshotStore: (any SnapshotStore)?
 
     /// Creates a coordinator's state machine.
     ///
     /// `snapshots` is nil for a store that is never sent. Unreadable commands are reported to `diagnostics`.
-    public init(
+    package init(
         coordinator: Coordinator, snapshots: (any SnapshotStore)? = nil, diagnostics: Diagnostics = Diagnostics()
     ) {
         self.coordinator = coordinator
@@ -29,18 +29,18 @@ public final class GroupsMachine: StateMachine {
     }
 
     /// A coordinator's entries are command frames.
-    public var frameKind: FrameKind { .command }
+    package var frameKind: FrameKind { .command }
     /// The last entry that the store covers.
-    public var appliedAtStart: UInt64 { coordinator.store.applied.index }
+    package var appliedAtStart: UInt64 { coordinator.store.applied.index }
     /// Always false: members talk to the leader.
-    public var isReadOnFollowers: Bool { false }
+    package var isReadOnFollowers: Bool { false }
     /// Whether the store asks writers to wait.
-    public var needsBackpressure: Bool { coordinator.store.needsBackpressure }
+    package var needsBackpressure: Bool { coordinator.store.needsBackpressure }
     /// Always false: a worker applies every entry.
-    public func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool { false }
+    package func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool { false }
 
     /// Returns and resets the throttle delay that the store has asked for, in nanoseconds.
-    public func takeWriteDelay() -> UInt64 {
+    package func takeWriteDelay() -> UInt64 {
         defer { owedNanoseconds = 0 }
         return owedNanoseconds
     }
@@ -49,12 +49,12 @@ public final class GroupsMachine: StateMachine {
         .corruptBatch, "the command is malformed, or of a kind that this version does not know; it changed nothing")
 
     /// Refuses a command that can't be decoded.
-    public func validate(_ payload: [UInt8]) -> RequestError? {
+    package func validate(_ payload: [UInt8]) -> RequestError? {
         CoordinatorCommand(payload[...]) == nil && TransactionQuestion(payload[...]) == nil ? Self.unreadable : nil
     }
 
     /// Answers a participant's question about a transaction, and admits every command.
-    public func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
+    package func admit(_ payload: [UInt8], at place: LogPlace) -> Admission {
         guard TransactionQuestion.isTag(payload.first), let question = TransactionQuestion(payload[...]) else {
             return .propose
         }
@@ -66,10 +66,10 @@ public final class GroupsMachine: StateMachine {
     }
 
     /// Combines several commands into one log entry.
-    public func join(_ commands: [[UInt8]]) -> [UInt8]? { JoinedCommands.join(commands) }
+    package func join(_ commands: [[UInt8]]) -> [UInt8]? { JoinedCommands.join(commands) }
 
     /// Applies an entry and returns its index on success. Callers read further details from the coordinator.
-    public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
+    package func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         defer { owedNanoseconds += coordinator.store.writeDelayNanoseconds(bytes: entry.payload.count) }
         do throws(StorageError) {
             let commands = JoinedCommands.split(entry.payload).map { CoordinatorCommand($0) }
@@ -87,8 +87,8 @@ public final class GroupsMachine: StateMachine {
     }
 
     /// Records the term of an entry that holds no command.
-    public func advance(to header: FrameHeader) { coordinator.note(term: header.term) }
+    package func advance(to header: FrameHeader) { coordinator.note(term: header.term) }
 
     /// Makes the coordinator reload its state on the next access.
-    public func didInstallSnapshot(through index: UInt64) { coordinator.outdate() }
+    package func didInstallSnapshot(through index: UInt64) { coordinator.outdate() }
 }

@@ -1,8 +1,8 @@
 // Kafka's classic protocol as a front end sees it: JoinGroup, SyncGroup, Heartbeat and LeaveGroup of one member each. A
 // join and a sync wait for the other members; meanwhile the member counts as alive, because clients send no heartbeats
 // then. Refusals carry Kafka's numbers.
-public import Cluster
-public import ConsumerGroups
+package import Cluster
+package import ConsumerGroups
 import Storage
 
 extension ReplicatedGroups: ClassicGroupService {
@@ -41,8 +41,9 @@ extension ReplicatedGroups: ClassicGroupService {
     ///
     /// A join during a rebalance, or one that starts it, completes when the next generation begins. Any other join
     /// completes with the current generation.
-    public func join(_ join: ClassicJoin, completion: @escaping @Sendable (Result<ClassicJoined, RequestError>) -> Void)
-    {
+    package func join(
+        _ join: ClassicJoin, completion: @escaping @Sendable (Result<ClassicJoined, RequestError>) -> Void
+    ) {
         self.join(join, attempts: Self.joinsMax, completion)
     }
 
@@ -77,7 +78,7 @@ extension ReplicatedGroups: ClassicGroupService {
     }
 
     /// Returns a member's assignment once the group's leader has supplied all assignments.
-    public func sync(_ sync: ClassicSync, completion: @escaping @Sendable (Result<[UInt8], RequestError>) -> Void) {
+    package func sync(_ sync: ClassicSync, completion: @escaping @Sendable (Result<[UInt8], RequestError>) -> Void) {
         let name = GroupMemberName(group: sync.group, member: sync.memberID)
         lead(sync.group, completion) { groups, leadership -> Result<GroupCommand, RequestError> in
             guard !leadership.isEnding(name) else { return .failure(Self.ending(name)) }
@@ -128,7 +129,7 @@ extension ReplicatedGroups: ClassicGroupService {
     /// Keeps a classic member's session alive.
     ///
     /// `generation` comes from the join response. The error `rebalanceInProgress` (27) asks the member to rejoin.
-    public func heartbeat(
+    package func heartbeat(
         _ name: GroupMemberName, instanceID: String?, generation: Int32,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -145,7 +146,7 @@ extension ReplicatedGroups: ClassicGroupService {
     }
 
     /// Removes a member from a classic group. The service fills in the request's time.
-    public func leave(_ leave: ClassicLeave, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+    package func leave(_ leave: ClassicLeave, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         order(leave.group, completion) { groups, leadership in
             let name = GroupMemberName(group: leave.group, member: leave.memberID)
             if groups.hasLookalike(of: name, instance: leave.instanceID) { return .failure(.lookalikeMember) }

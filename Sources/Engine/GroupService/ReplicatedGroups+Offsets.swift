@@ -1,6 +1,6 @@
 // Proposes offset commits. A request's commits for one group are posted together, so they can share one thread wake-up
 // and one log entry. Each commit succeeds or fails on its own.
-public import Cluster
+package import Cluster
 package import ConsumerGroups
 import Synchronization
 
@@ -14,7 +14,7 @@ extension ReplicatedGroups {
     }
 
     /// Stores several commits, each one atomically. Completes once, with one result per commit in the same order.
-    public func commit(
+    package func commit(
         _ commits: [NamedCommit], completion: @escaping @Sendable ([Result<Void, RequestError>]) -> Void
     ) {
         guard !commits.isEmpty else { return completion([]) }
@@ -69,7 +69,7 @@ extension ReplicatedGroups {
     }
 
     /// Sets offsets of a group without members, and creates the group if needed.
-    public func setOffsets(
+    package func setOffsets(
         _ offsets: [NamedOffset], of group: String,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {

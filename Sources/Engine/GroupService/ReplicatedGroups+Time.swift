@@ -8,7 +8,7 @@ import Synchronization
 
 extension ReplicatedGroups {
     /// Starts the periodic tasks of this node's coordinators. Call it at least every 100 ms; returns at once.
-    public func poll() {
+    package func poll() {
         for request in early.withLock({ $0.take() }) { request(false) }
         guard !isPolling.exchange(true, ordering: .acquiring) else { return }
         blocking.run { [self] in
@@ -94,10 +94,10 @@ extension ReplicatedGroups {
     /// Nanoseconds between lag measurements.
     private static let lagInterval: UInt64 = 10_000_000_000
     /// The maximum number of groups in ``ReplicatedGroups/lags``. Those with the largest lag are kept.
-    public static let lagsMax = 100
+    package static let lagsMax = 100
 
     /// The groups with the highest lag among those that this node coordinates. Updated every ten seconds.
-    public var lags: [GroupLag] { lagging.withLock { $0.groups } }
+    package var lags: [GroupLag] { lagging.withLock { $0.groups } }
 
     private func measureLags() {
         let now = clock()

@@ -1,14 +1,14 @@
 // The consumer group service of one node. It finds a group's coordinator and turns requests into proposals. A heartbeat
 // that needs no log entry succeeds only after a majority confirms this leader. A deposed leader must never tell a
 // member that it is alive, because the new leader times sessions from its own election.
-public import Cluster
-public import ConsumerGroups
+package import Cluster
+package import ConsumerGroups
 import Raft
 import Storage
 import Synchronization
 
 /// ``ConsumerGroupService`` over the coordinators that this node has replicas of.
-public final class ReplicatedGroups: ConsumerGroupService {
+package final class ReplicatedGroups: ConsumerGroupService {
     let inbox: HostInbox
     let statuses: StatusTable
     let directory: any TopicDirectory
@@ -29,7 +29,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     private let ownSettings: CoordinatorSettings
 
     /// Creates the service. It accesses coordinators on `blocking`; `clock` returns monotonic nanoseconds.
-    public convenience init(
+    package convenience init(
         inbox: HostInbox, statuses: StatusTable, directory: any TopicDirectory, blocking: any BlockingExecutor,
         clock: @escaping @Sendable () -> UInt64
     ) {
@@ -52,10 +52,10 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// Registers a coordinator whose Raft group runs on this node.
-    public func insert(_ coordinator: Coordinator) { coordinators.withLock { $0[coordinator.group] = coordinator } }
+    package func insert(_ coordinator: Coordinator) { coordinators.withLock { $0[coordinator.group] = coordinator } }
 
     /// Closes a stopped coordinator, so that its files can be reopened or deleted. Ignores other groups.
-    public func close(_ group: GroupID) {
+    package func close(_ group: GroupID) {
         guard let coordinator = coordinators.withLock({ $0.removeValue(forKey: group) }) else { return }
         coordinator.failWaiters(Self.opening)
         retiredStatistics.withLock { $0.add(coordinator.desk.withLock { $0.statistics }) }
@@ -63,13 +63,13 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// Closes all coordinators when the node stops.
-    public func close() {
+    package func close() {
         failWaiting()
         for coordinator in all { close(coordinator.group) }
     }
 
     /// Fails all requests that wait for a coordinator or for other members.
-    public func failWaiting() {
+    package func failWaiting() {
         for request in early.withLock({ $0.take() }) { request(true) }
         for coordinator in all { coordinator.failWaiters(Self.opening) }
     }
@@ -268,7 +268,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     // MARK: members
 
     /// Handles a member's heartbeat; epoch 0 joins the group. A pure keep-alive writes no log entry.
-    public func heartbeat(
+    package func heartbeat(
         _ heartbeat: GroupHeartbeat, completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void
     ) {
         self.heartbeat(heartbeat, completion) { _, _ in .success(heartbeat) }
@@ -342,7 +342,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// Removes a member. With `comesBack`, a static member's partitions stay reserved until its session ends.
-    public func leave(
+    package func leave(
         _ member: GroupMemberName, instanceID: String?, comesBack: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -362,7 +362,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     // MARK: groups
 
     /// Reads a group's committed offsets, including every commit acknowledged before the call.
-    public func offsets(
+    package func offsets(
         of group: String, completion: @escaping @Sendable (Result<[CommittedOffset], RequestError>) -> Void
     ) {
         readState(at: group, completion) { [self] in .success(currentOffsets(of: group, in: $0)) }
@@ -377,7 +377,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// Describes a group, or fails with `groupNotFound`.
-    public func describe(
+    package func describe(
         _ group: String, completion: @escaping @Sendable (Result<GroupDescription, RequestError>) -> Void
     ) {
         readState(at: group, completion) { [directory] groups in
@@ -387,12 +387,12 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// Deletes a group without members, and its offsets.
-    public func delete(_ group: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+    package func delete(_ group: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         order(group, completion) { _, _ in .success(.deleteGroup(group)) }
     }
 
     /// Lists the groups of this node's coordinators. A coordinator that can't answer is left out.
-    public func list(completion: @escaping @Sendable (Result<GroupListing, RequestError>) -> Void) {
+    package func list(completion: @escaping @Sendable (Result<GroupListing, RequestError>) -> Void) {
         directory.catchUp { [self] in
             $0.proceed(orFail: completion) { list(all.filter { !isLedOutOfReach($0) }, completion) }
         }
@@ -425,7 +425,7 @@ public final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// Returns a topic's name; nil if this node knows no topic with this id.
-    public func topicName(_ id: UInt64) -> String? { directory.name(of: id) }
+    package func topicName(_ id: UInt64) -> String? { directory.name(of: id) }
 }
 
 /// Waits for the answers of several coordinators; one that can't answer is left out.

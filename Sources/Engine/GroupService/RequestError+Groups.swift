@@ -1,14 +1,14 @@
 // How a coordinator's refusals travel as request errors: the kind carries Kafka's error number, so that a front end
 // needs no table of its own. Numbers of kinds never change (Docs/Formats/peer-messages.md).
-public import Cluster
-public import ConsumerGroups
+package import Cluster
+package import ConsumerGroups
 
 extension RequestError.Invalid {
     /// A coordinator's refusal has this raw value plus Kafka's error number.
     private static let firstOfGroups: UInt8 = 128
 
     /// Kafka's error number when a coordinator refused the request; nil for other kinds.
-    public var groupErrorCode: Int16? {
+    package var groupErrorCode: Int16? {
         if self == .invalidPattern { return GroupError.invalidPattern("").code }
         return rawValue >= Self.firstOfGroups ? Int16(rawValue - Self.firstOfGroups) : nil
     }
@@ -40,7 +40,7 @@ extension RequestError {
     }
 
     /// Wraps a coordinator's refusal.
-    public init(_ error: GroupError) {
+    package init(_ error: GroupError) {
         // A damaged record has no number, and becomes a storage error.
         if case .invalidPattern = error {
             self = .invalid(.invalidPattern, "\(error)")

@@ -1,9 +1,9 @@
 // What consumer groups need to know of the topics around them.
-public import Cluster
-public import ConsumerGroups
+package import Cluster
+package import ConsumerGroups
 
 /// The topics of a cluster, as far as this node has applied the controller's log. Any thread; returns at once.
-public protocol TopicDirectory: AnyObject, Sendable {
+package protocol TopicDirectory: AnyObject, Sendable {
     /// The Raft groups of the internal topic by partition; empty while it does not exist.
     var coordinators: [GroupID] { get }
 
@@ -38,15 +38,15 @@ public protocol TopicDirectory: AnyObject, Sendable {
 
 extension TopicDirectory {
     /// Assumes that no record was removed.
-    public func offsets(of partition: TopicPartition) -> Range<UInt64>? { highWatermark(of: partition).map { 0..<$0 } }
+    package func offsets(of partition: TopicPartition) -> Range<UInt64>? { highWatermark(of: partition).map { 0..<$0 } }
 }
 
 extension Coordinator {
     /// The number of partitions of the internal topic. It determines each group's coordinator, so it never changes.
-    public static let count: UInt32 = 16
+    package static let count: UInt32 = 16
 
     /// The partition that a group belongs to: FNV-1a of the name's UTF-8, folded to 32 bits, modulo `count`.
-    public static func number(for group: String, among count: Int) -> Int {
+    package static func number(for group: String, among count: Int) -> Int {
         var hash: UInt64 = 0xcbf2_9ce4_8422_2325
         for byte in group.utf8 { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
         return Int((hash ^ (hash >> 32)) & 0xffff_ffff) % max(count, 1)

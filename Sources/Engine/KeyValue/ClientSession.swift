@@ -5,16 +5,16 @@ import Base
 import Cluster
 
 /// Identifies one write of one client session.
-public struct WriteSequence: Hashable, Sendable {
+package struct WriteSequence: Hashable, Sendable {
     /// The client number from ``KeyValueService/openSession(completion:)``.
-    public var client: UInt64
+    package var client: UInt64
     /// Counts the client's writes from 1. A write that is sent again keeps its number.
-    public var sequence: UInt64
+    package var sequence: UInt64
     /// The client has the answers of all its writes up to here, so that they can be forgotten. Less than `sequence`.
-    public var acknowledged: UInt64
+    package var acknowledged: UInt64
 
     /// Creates the identifier of a write.
-    public init(client: UInt64, sequence: UInt64, acknowledged: UInt64 = 0) {
+    package init(client: UInt64, sequence: UInt64, acknowledged: UInt64 = 0) {
         self.client = client
         self.sequence = sequence
         self.acknowledged = acknowledged
@@ -33,23 +33,23 @@ public struct WriteSequence: Hashable, Sendable {
 }
 
 /// Bounds of sessions. The same on every node of a cluster: they decide what is applied.
-public struct SessionLimits: Hashable, Sendable {
+package struct SessionLimits: Hashable, Sendable {
     /// The maximum number of sessions in a cluster. A further session evicts the least recently used one.
-    public var sessionsMax = 4096
+    package var sessionsMax = 4096
     /// The maximum number of answers kept per session. A further answer evicts the one with the lowest sequence.
-    public var answersMax = 64
+    package var answersMax = 64
     /// The idle time after which a session expires. The leader stamps the time, so it stops while there is none.
-    public var idleMillisecondsMax: UInt64 = 3_600_000
+    package var idleMillisecondsMax: UInt64 = 3_600_000
     /// Creates the default limits.
-    public init() {}
+    package init() {}
 }
 
 /// The messages of a `notAnInteger` error.
-public enum IncrementRefusal {
+package enum IncrementRefusal {
     /// The key's value is not a 64-bit integer.
-    public static let notAnInteger = "the value is not an integer of 64 bits; only such can be incremented"
+    package static let notAnInteger = "the value is not an integer of 64 bits; only such can be incremented"
     /// The sum does not fit.
-    public static let outOfRange = "the increment would leave the range of 64 bits"
+    package static let outOfRange = "the increment would leave the range of 64 bits"
 }
 
 /// The stored answer to a write.

@@ -4,7 +4,7 @@ import Storage
 
 extension KeyValueMachine {
     /// Whether the payload contains a command that may store data.
-    public func grows(by payload: [UInt8]) -> Bool {
+    package func grows(by payload: [UInt8]) -> Bool {
         if CommandList.isList(payload) {
             return CommandList.decode(payload[...])?.commands.contains(where: \.grows) ?? false
         }

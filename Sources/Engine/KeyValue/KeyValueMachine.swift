@@ -3,21 +3,21 @@
 // same entries have the same rows. A store begins to keep revisions with the first command list that carries a
 // keyspace stamp; see Docs/Formats/key-value-commands.md.
 import Base
-public import Cluster
+package import Cluster
 import FileIO
 import Raft
 import ReplicatedStore
-public import SegmentedLog
-public import Storage
+package import SegmentedLog
+package import Storage
 
 /// Applies the key-value group's entries to a store, and deduplicates session writes.
-public final class KeyValueMachine: StateMachine {
+package final class KeyValueMachine: StateMachine {
     let store: any KeyValueStore
     private let switchable: SwitchableStore?
     /// The results of the last applied command list; empty after a plain write batch.
-    private(set) public var answers: [Result<UInt64, RequestError>] = []
+    private(set) package var answers: [Result<UInt64, RequestError>] = []
     /// The bytes of those results, by position. It ends with the last result that has bytes.
-    private(set) public var answerBytes: [[UInt8]] = []
+    private(set) package var answerBytes: [[UInt8]] = []
     /// A summary of the keys, which other threads can use without reading the store.
     package let status: KeyspaceStatus
     /// The newest changes, for watches.
@@ -40,7 +40,7 @@ public final class KeyValueMachine: StateMachine {
     private let marker: UInt64
 
     /// The store that sends and installs snapshots.
-    public private(set) var snapshotStore: (any SnapshotStore)?
+    package private(set) var snapshotStore: (any SnapshotStore)?
     /// `sessions` and `chains` must be reloaded, after a snapshot or a skipped entry.
     private var mustReadSessions = false
     private let diagnostics: Diagnostics
@@ -51,7 +51,7 @@ public final class KeyValueMachine: StateMachine {
     ///
     /// `snapshots` is nil for a store that is never sent. `clock` returns monotonic nanoseconds; no applied state
     /// depends on it, except through the time that this node writes into entries while it leads.
-    public convenience init(
+    package convenience init(
         store: any KeyValueStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
         diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64
     ) throws(StorageError) {
@@ -96,32 +96,32 @@ public final class KeyValueMachine: StateMachine {
     }
 
     /// Checks that the sessions, the leases and the state of the keys can be loaded from a store.
-    public static func check(_ store: any KeyValueStore) throws(StorageError) {
+    package static func check(_ store: any KeyValueStore) throws(StorageError) {
         _ = try SessionTable(limits: SessionLimits(), store: store)
         _ = try ChainTable(store: store)
         _ = try KeyspaceStatus.Stored(store)
     }
 
     /// Key-value entries are command frames.
-    public var frameKind: FrameKind { .command }
+    package var frameKind: FrameKind { .command }
     /// The last entry that the store covers.
-    public var appliedAtStart: UInt64 { store.applied.index }
+    package var appliedAtStart: UInt64 { store.applied.index }
     /// Whether the store asks writers to wait.
-    public var needsBackpressure: Bool { store.needsBackpressure }
+    package var needsBackpressure: Bool { store.needsBackpressure }
 
     /// Frees the last entry's answers if they are large. The host has them now, and an idle node must not keep them.
-    public func didApply(through index: UInt64) {
+    package func didApply(through index: UInt64) {
         if answerBytes.reduce(0, { $0 + $1.count }) > MemoryBudget.smallBytesMax { (answers, answerBytes) = ([], []) }
     }
 
     /// Returns and resets the throttle delay that the store has asked for, in nanoseconds.
-    public func takeWriteDelay() -> UInt64 {
+    package func takeWriteDelay() -> UInt64 {
         defer { owedNanoseconds = 0 }
         return owedNanoseconds
     }
 
     /// Refuses a payload that is malformed or empty, or violates ``KeyValueLimits``.
-    public func validate(_ payload: [UInt8]) -> RequestError? {
+    package func validate(_ payload: [UInt8]) -> RequestError? {
         if CommandList.isList(payload) {
             guard let list = CommandList.decode(payload[...]), !list.commands.isEmpty else { return Self.unreadable }
             return list.commands.lazy.compactMap(\.problem).first
@@ -133,7 +133,7 @@ public final class KeyValueMachine: StateMachine {
     }
 
     /// Returns the number of answers that applying a payload produces.
-    public func answerCount(of payload: [UInt8]) -> UInt32 {
+    package func answerCount(of payload: [UInt8]) -> UInt32 {
         if CommandList.isList(payload) {
             return CommandList.decode(payload[...]).map { CommandList.answerCount(of: $0.commands) } ?? 1
         }
@@ -144,7 +144,7 @@ public final class KeyValueMachine: StateMachine {
         .corruptBatch, "the command is malformed, or of a kind that this version does not know; it wrote nothing")
 
     /// Combines several payloads into one log entry; nil if one is malformed.
-    public func join(_ commands: [[UInt8]]) -> [UInt8]? {
+    package func join(_ commands: [[UInt8]]) -> [UInt8]? {
         if commands.contains(where: { CommandList.isList($0) }) { return CommandList.join(commands) }
         var joined = WriteBatch(reserving: commands.reduce(0) { $0 + $1.count })
         for command in commands {
@@ -157,7 +157,7 @@ public final class KeyValueMachine: StateMachine {
 
     /// Writes the leader's clocks into a command list. A plain write batch has no time, so with history, whose age is
     /// bounded, it becomes a list.
-    public func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
+    package func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
         let known = status.marker
         guard CommandList.isList(payload) || known != nil && status.state?.hasHistory == true else { return }
         let time = status.clusterTime(term: term)
@@ -169,7 +169,7 @@ public final class KeyValueMachine: StateMachine {
     }
 
     /// Adopts the state of the new store, and makes the next command list reload the sessions.
-    public func didInstallSnapshot(through index: UInt64) {
+    package func didInstallSnapshot(through index: UInt64) {
         mustReadSessions = true
         // If the store can't be read, `applied` stays behind, so the next entry tries again and reports the error.
         if let stored = status.takeReceived(at: index) ?? (try? KeyspaceStatus.Stored(store)) { adopt(stored) }
@@ -203,7 +203,7 @@ public final class KeyValueMachine: StateMachine {
     static let bytesPerTurn = 64 * 1024
 
     /// Whether the host's thread may apply the entry: it must fit the turn's byte budget and need no disk access.
-    public func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
+    package func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
         let store = current
         guard store.appliesInMemory, bytes + entry.payload.count <= Self.bytesPerTurn else { return false }
         guard store.applied.index == applied, state?.hasHistory != true else { return false }
@@ -216,7 +216,7 @@ public final class KeyValueMachine: StateMachine {
 
     /// Applies an entry atomically and returns its first revision. An unreadable entry is reported and skipped.
     /// - Throws: `StateMachineFailure` if the store fails.
-    public func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
+    package func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         if !answers.isEmpty { (answers, answerBytes) = ([], []) }
         let position = LogPosition(index: entry.index, term: entry.term)
         let store = current

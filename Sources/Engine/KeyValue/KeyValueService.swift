@@ -1,9 +1,9 @@
 // The key-value store as its front ends (HTTP, RESP, gRPC) see it: keys and values, no sockets, no Raft. Completions
 // run on an engine thread or inside the call: they must not block, and hop elsewhere before doing real work.
-public import Cluster
+package import Cluster
 
 /// How fresh a read has to be.
-public enum ReadConsistency: Hashable, Sendable {
+package enum ReadConsistency: Hashable, Sendable {
     /// Sees every write acknowledged before the read began (ReadIndex).
     case linearizable
     /// As linearizable, answered by the leader alone while its lease holds. Rests on clocks of nearly equal speed.
@@ -15,20 +15,20 @@ public enum ReadConsistency: Hashable, Sendable {
 }
 
 /// Bounds of keys and values.
-public enum KeyValueLimits {
+package enum KeyValueLimits {
     /// The maximum size of a key.
-    public static let keyBytesMax = 64 * 1024
+    package static let keyBytesMax = 64 * 1024
     /// The maximum size of a value, which must fit in one Raft entry.
-    public static let valueBytesMax = 16 * 1024 * 1024
+    package static let valueBytesMax = 16 * 1024 * 1024
     /// The maximum number of keys in a counting delete. Applying it costs one store read per key. A longer list is
     /// refused as invalid.
-    public static let keysPerDeleteMax = 1024
+    package static let keysPerDeleteMax = 1024
     /// The prefix of internal keys (client sessions). User keys must not start with it.
-    public static let reservedPrefix: [UInt8] = [0x00, 0xFF] + Array("strata".utf8) + [0x00]
+    package static let reservedPrefix: [UInt8] = [0x00, 0xFF] + Array("strata".utf8) + [0x00]
 }
 
 /// A change of one key.
-public enum KeyValueWrite: Hashable, Sendable {
+package enum KeyValueWrite: Hashable, Sendable {
     /// Stores a value. Success carries the store's revision: it grows with every write, from 1.
     case put(key: [UInt8], value: [UInt8])
     /// Removes a key; removing a missing key is a success. Success carries the revision.
@@ -41,7 +41,7 @@ public enum KeyValueWrite: Hashable, Sendable {
     case deleteCounting(keys: [[UInt8]])
 
     /// The key; the first one of several.
-    public var key: [UInt8] {
+    package var key: [UInt8] {
         switch self {
         case .put(let key, _), .delete(let key), .increment(let key, _): key
         case .deleteCounting(let keys): keys.first ?? []
@@ -50,7 +50,7 @@ public enum KeyValueWrite: Hashable, Sendable {
 }
 
 /// The replicated key-value store. A follower forwards writes to the leader and serves reads from its own store.
-public protocol KeyValueService: AnyObject, Sendable {
+package protocol KeyValueService: AnyObject, Sendable {
     /// Changes a key.
     ///
     /// With a `session`, retries are safe: the write is applied at most once, and a retry gets the first answer while
@@ -77,14 +77,14 @@ public protocol KeyValueService: AnyObject, Sendable {
 
 extension KeyValueService {
     /// Stores a value, without a session.
-    public func put(
+    package func put(
         key: [UInt8], value: [UInt8], completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
         write(.put(key: key, value: value), session: nil, completion: completion)
     }
 
     /// Removes a key, without a session.
-    public func delete(key: [UInt8], completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+    package func delete(key: [UInt8], completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
         write(.delete(key: key), session: nil, completion: completion)
     }
 }

@@ -2,13 +2,13 @@
 // released ``KeyValueService`` is an adapter on ``KeyValueBatchService``, which the server calls.
 // A read that may touch the disk happens on the executor for blocking work, never on the host's thread.
 import Base
-public import Cluster
+package import Cluster
 import ReplicatedStore
-public import Storage
+package import Storage
 import Synchronization
 
 /// The key-value service of one node, backed by a Raft group.
-public final class ReplicatedKeyValue: KeyValueService {
+package final class ReplicatedKeyValue: KeyValueService {
     let inbox: HostInbox
     private let counters: HostCounters
     package let store: (any KeyValueStore)?
@@ -27,7 +27,7 @@ public final class ReplicatedKeyValue: KeyValueService {
     package let census: KeyCensus?
 
     /// Creates the service. `store` is nil if the group's files could not be opened on this node.
-    public convenience init(inbox: HostInbox, store: (any KeyValueStore)?, blocking: any BlockingExecutor) {
+    package convenience init(inbox: HostInbox, store: (any KeyValueStore)?, blocking: any BlockingExecutor) {
         self.init(
             inbox: inbox, store: store, status: nil, watches: nil, blocking: blocking, scanning: blocking,
             wallClock: AgreedClock(of: inbox))
@@ -59,7 +59,7 @@ public final class ReplicatedKeyValue: KeyValueService {
     var readable: (any KeyValueStore)? { switchable == nil ? store : switchable?.readable }
 
     /// Validates and proposes a write. With a `session`, a retry is applied only once.
-    public func write(
+    package func write(
         _ write: KeyValueWrite, session: WriteSequence?,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
@@ -67,24 +67,25 @@ public final class ReplicatedKeyValue: KeyValueService {
     }
 
     /// Opens a session without an owner, and completes with its client number.
-    public func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+    package func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
         openSession(of: nil, completion: completion)
     }
 
     /// Opens a session whose client number names its owner, if there is one.
-    public func openSession(
+    package func openSession(
         of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
         propose(.openSession(owner), completion)
     }
 
     /// Closes a session. Closing an unknown session succeeds.
-    public func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
+    package func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
+    {
         propose(.closeSession(client: client), completion)
     }
 
     /// Reads a key from the local store once it meets the requested consistency; nil if the key does not exist.
-    public func get(
+    package func get(
         key: [UInt8], consistency: ReadConsistency,
         completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
     ) {
@@ -316,7 +317,7 @@ extension WriteRun {
 
 extension KeyValueLimits {
     /// Returns an error if the key is empty, too long or reserved, or if the value is too long.
-    public static func check(key: [UInt8], value: [UInt8] = []) -> RequestError? {
+    package static func check(key: [UInt8], value: [UInt8] = []) -> RequestError? {
         // The buffer is only read during the call.
         key.withUnsafeBytes { check(key: $0, valueBytes: value.count) }
     }

@@ -1,19 +1,19 @@
 // The kinds of invalid requests to the key-value store.
-public import Cluster
+package import Cluster
 
 extension RequestError.Invalid {
     /// The key is empty.
-    public static let emptyKey = Self(rawValue: 16)
+    package static let emptyKey = Self(rawValue: 16)
     /// The key is too long, or a counting delete has no keys or too many.
-    public static let keyTooLong = Self(rawValue: 17)
+    package static let keyTooLong = Self(rawValue: 17)
     /// The key starts with the reserved prefix.
-    public static let reservedKey = Self(rawValue: 26)
+    package static let reservedKey = Self(rawValue: 26)
     /// The value is not a decimal 64-bit integer, or the increment overflows.
-    public static let notAnInteger = Self(rawValue: 27)
+    package static let notAnInteger = Self(rawValue: 27)
     /// The client's session is unknown or over.
-    public static let sessionExpired = Self(rawValue: 28)
+    package static let sessionExpired = Self(rawValue: 28)
     /// The client has acknowledged this write's sequence, or the session no longer keeps its answer.
-    public static let sequenceForgotten = Self(rawValue: 29)
+    package static let sequenceForgotten = Self(rawValue: 29)
     /// Below `FeatureLevel.wholeTransactions`, a step has fallen short and the others were applied.
     package static let appliedInPart: Self = Self(rawValue: 50)
 }

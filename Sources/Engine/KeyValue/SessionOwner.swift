@@ -1,10 +1,10 @@
 // Ties a session to the user who opened it. Client numbers are easy to guess. An attacker who writes in another user's
 // session could read its answers, or make its next write succeed without being applied. So a client number encodes its
 // owner, and front ends compare that with the caller. Numbers stay below 2^53 to be exact in JSON.
-public import Cluster
+package import Cluster
 
 /// The owner of a session, in bits 37 to 52 of its client number.
-public struct SessionOwner: Hashable, Sendable {
+package struct SessionOwner: Hashable, Sendable {
     private static let shift: UInt64 = 37
 
     /// Never 0.
@@ -16,10 +16,10 @@ public struct SessionOwner: Hashable, Sendable {
     }
 
     /// The owner for a user's id. Ids that differ by a multiple of 65,535 are the same owner.
-    public init(userID: UInt64) { tag = UInt16(userID % UInt64(UInt16.max)) + 1 }
+    package init(userID: UInt64) { tag = UInt16(userID % UInt64(UInt16.max)) + 1 }
 
     /// Whether the session is this owner's, or was opened without an owner.
-    public func mayUse(client: UInt64) -> Bool {
+    package func mayUse(client: UInt64) -> Bool {
         let named = client >> Self.shift
         return named == 0 || named == UInt64(tag)
     }
@@ -30,7 +30,7 @@ public struct SessionOwner: Hashable, Sendable {
 
 extension KeyValueService {
     /// A store that knows no users opens every session without an owner.
-    public func openSession(
+    package func openSession(
         of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
         openSession(completion: completion)

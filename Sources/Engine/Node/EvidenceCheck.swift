@@ -1,16 +1,16 @@
 // Compares a stopped node's state files and registry with its logs, as opening them would. It never writes.
 import Broker
 import Cluster
-public import FileIO
+package import FileIO
 import Raft
-public import SegmentedLog
+package import SegmentedLog
 
 /// Checks that the files of a data folder are consistent with each other.
-public enum EvidenceCheck {
+package enum EvidenceCheck {
     /// Describes the first inconsistency of each replica; empty if `directory` is not a node's data folder.
     ///
     /// `logs` is the result of `SegmentedLog.verifyAll(below:fileSystem:)` for that folder.
-    public static func contradictions(
+    package static func contradictions(
         in directory: String, logs: [SegmentedLog.Verification], fileSystem: any FileSystem
     ) throws(NodeError) -> [String] {
         let raft = directory + "/node/raft"

@@ -5,14 +5,14 @@ import Cluster
 import Synchronization
 
 /// Counts the partitions that are open. Safe from every thread.
-public final class GroupBudget: Sendable {
+package final class GroupBudget: Sendable {
     /// Descriptors that an open group keeps: the newest segment of its log, and its term and vote.
-    public static let descriptorsPerGroup = 2
+    package static let descriptorsPerGroup = 2
 
     /// Returns how many partitions fit in a file descriptor limit.
     ///
     /// A quarter of the descriptors, at least 256, is reserved for connections, store tables and files being read.
-    public static func partitions(within descriptors: UInt64) -> Int {
+    package static func partitions(within descriptors: UInt64) -> Int {
         let kept = max(descriptors / 4, 256)
         return Int(clamping: (descriptors - min(kept, descriptors)) / UInt64(descriptorsPerGroup))
     }

@@ -4,12 +4,12 @@
 // operator accepts that the controller has lost it. Blocks.
 import Base
 import Cluster
-public import FileIO
+package import FileIO
 import SegmentedLog
 import Synchronization
 
 /// The groups that this node has had. See Docs/Formats/segmented-log.md.
-public final class GroupRegistry: Sendable {
+package final class GroupRegistry: Sendable {
     private static let magic = Array("SGR1".utf8)
     private static let stateSuffix = ".state"
     /// A larger registry is not read, and counts as damaged. The longest names of all partitions take under 3 MiB.
@@ -34,7 +34,7 @@ public final class GroupRegistry: Sendable {
     ///   - mustExist: a version that keeps a registry has run over this folder before.
     ///   - fileSystem: holds the data folder.
     /// - Throws: ``NodeError/refused(replica:why:)`` when it is damaged, or missing though it was there.
-    public static func open(
+    package static func open(
         directory: String, mustExist: Bool, fileSystem: any FileSystem
     ) throws(NodeError) -> GroupRegistry {
         let path = path(in: directory)
@@ -53,24 +53,24 @@ public final class GroupRegistry: Sendable {
 
     /// Writes the registry anew from the state files that are there; for an operator who has lost it.
     /// - Returns: the names of the groups in it.
-    public static func rebuild(directory: String, fileSystem: any FileSystem) throws(NodeError) -> [String] {
+    package static func rebuild(directory: String, fileSystem: any FileSystem) throws(NodeError) -> [String] {
         let groups = try statesNames(in: directory, fileSystem)
         _ = try write(groups, path(in: directory), fileSystem)
         return groups.sorted()
     }
 
     /// Whether a group's files were completely created on this node before.
-    public func contains(_ name: String) -> Bool { content.withLock { $0.contains(name) } }
+    package func contains(_ name: String) -> Bool { content.withLock { $0.contains(name) } }
 
     /// All names, sorted.
-    public var names: [String] { content.withLock { $0.sorted() } }
+    package var names: [String] { content.withLock { $0.sorted() } }
 
     /// Durably records groups whose files are complete. Call it before the groups run.
     /// - Complexity: no I/O if all names are known; otherwise two syncs and one write of all names.
-    public func note(_ names: [String]) throws(NodeError) { try replace { $0.union(names) } }
+    package func note(_ names: [String]) throws(NodeError) { try replace { $0.union(names) } }
 
     /// Forgets groups whose replicas are being deleted; durable on return.
-    public func forget(_ names: [String]) throws(NodeError) { try replace { $0.subtracting(names) } }
+    package func forget(_ names: [String]) throws(NodeError) { try replace { $0.subtracting(names) } }
 
     /// Writes the file anew if it is damaged or missing, and then returns its path.
     func mend() throws -> [String] {

@@ -3,21 +3,21 @@
 import Base
 import Broker
 package import Cluster
-public import FileIO
+package import FileIO
 import Raft
 import SegmentedLog
-public import Storage
+package import Storage
 
 /// Repairs a damaged replica offline by accepting the loss of data.
-public enum GroupRepair {
+package enum GroupRepair {
     /// The outcome of a repair.
-    public struct Report: Sendable {
+    package struct Report: Sendable {
         /// The last entry that was kept.
-        public var lastIndex: UInt64
+        package var lastIndex: UInt64
         /// The last entry that was recorded as durable before the repair.
-        public var recordedIndex: UInt64
+        package var recordedIndex: UInt64
         /// The entries missing between the saved state and the log's start, if any.
-        public internal(set) var lostFront: ClosedRange<UInt64>?
+        package internal(set) var lostFront: ClosedRange<UInt64>?
         /// The damaged entries of the log that were skipped.
         package internal(set) var lostEntries: [ClosedRange<UInt64>] = []
         /// The offsets of a partition whose records are known to be lost.
@@ -25,7 +25,7 @@ public enum GroupRepair {
         /// The parts of a store that could not be read.
         package internal(set) var lostRows: [String] = []
         /// Where damaged folders are kept.
-        public internal(set) var kept: [String] = []
+        package internal(set) var kept: [String] = []
         /// The folders that were set aside earlier, and from which the replica continues.
         package internal(set) var usedCopies: [String] = []
         /// Such folders that have more than the replica, but that only `Server recover` can use.
@@ -46,7 +46,7 @@ public enum GroupRepair {
     ///
     /// `name` is the replica's name from the node's error message. `engine` selects the key-value store's engine; nil
     /// takes the one whose folder exists.
-    public static func acceptLoss(
+    package static func acceptLoss(
         of name: String, in directory: String, engine: StorageEngineKind? = nil, fileSystem: any FileSystem
     ) throws(NodeError) -> Report {
         try repairing { try acceptLoss(ofOnly: name, in: directory, engine: engine, cluster: nil, fileSystem) }

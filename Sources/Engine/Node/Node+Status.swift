@@ -1,10 +1,10 @@
 // Builds a node's status from the status table. Safe from every thread.
-public import Cluster
+package import Cluster
 import Raft
 import Synchronization
 
 /// Answers `/status` and `/health` for a node.
-public final class NodeStatusReader: NodeStatusService {
+package final class NodeStatusReader: NodeStatusService {
     private let statuses: StatusTable
     private let clusterID: String
     private let members: MembershipTable
@@ -15,7 +15,7 @@ public final class NodeStatusReader: NodeStatusService {
     package let catchUp: CatchUp
 
     /// Creates a status reader for an open node.
-    public init(node: borrowing Node, cluster: FormedCluster, member: Member) {
+    package init(node: borrowing Node, cluster: FormedCluster, member: Member) {
         statuses = node.statuses
         clusterID = cluster.id
         members = node.host.members
@@ -25,12 +25,12 @@ public final class NodeStatusReader: NodeStatusService {
     }
 
     /// Records a storage failure, which is reported until the process ends.
-    public func fail(_ reason: String) {
+    package func fail(_ reason: String) {
         failure.withLock { $0 = reason }
     }
 
     /// Returns the node's health and the Raft status of its key-value group.
-    public func status() -> NodeStatus {
+    package func status() -> NodeStatus {
         var status = groupStatus
         status.featureLevel = inbox.featureLevel.load(ordering: .relaxed)
         status.disk = inbox.diskRoom

@@ -2,48 +2,48 @@
 // partition that it holds, and the services on top. The Server gives it real disks, clocks and peers; the simulator
 // virtual ones. It opens and deletes the groups' files outside the host's turns.
 import Base
-public import Broker
-public import Cluster
+package import Broker
+package import Cluster
 package import ConsumerGroups
-public import FileIO
-public import GroupService
-public import KeyValue
+package import FileIO
+package import GroupService
+package import KeyValue
 import Raft
-public import SegmentedLog
-public import Storage
+package import SegmentedLog
+package import Storage
 
 /// One member of a formed cluster.
 ///
 /// Folders below `directory`: `node/controller`, `node/keyvalue/{log,lsm,hashlog}`, `node/raft/*.state`, and
 /// `<topic>-<partition>`.
-public final class Node {
+package final class Node {
     /// The configuration of a node.
-    public struct Options: Sendable {
+    package struct Options: Sendable {
         /// The data folder.
-        public var directory: String
+        package var directory: String
         /// The settings of the host that runs the Raft groups.
-        public var settings = ClusterHost.Settings()
+        package var settings = ClusterHost.Settings()
         /// How durable a log write must be before this node acknowledges it; fsync by default. A topic's `flush`
         /// setting may lower it.
-        public var durability = WriteDurability.power
+        package var durability = WriteDurability.power
         /// The default options of all logs.
-        public var log = SegmentedLog.Options()
+        package var log = SegmentedLog.Options()
         /// Which engine keeps the keys. Another engine starts empty and replays the log; if the log was trimmed, it
         /// needs peers to rebuild from.
-        public var engine = StorageEngineKind.lsm
+        package var engine = StorageEngineKind.lsm
         /// The options of the storage engines.
-        public var storage = StoreOptions()
+        package var storage = StoreOptions()
         /// The maximum number of partitions on this node; nil: no limit. Each keeps at least
         /// ``GroupBudget/descriptorsPerGroup`` descriptors open.
-        public var partitionsMax: Int?
+        package var partitionsMax: Int?
         /// This node's rack, if any, for replica placement.
-        public var rack: String?
+        package var rack: String?
         /// Bounds of client sessions; the same on every node of a cluster.
-        public var sessions = SessionLimits()
+        package var sessions = SessionLimits()
         /// Whether the ``GroupRegistry`` must exist, because a version that keeps one has used this folder.
-        public var expectsRegistry = false
+        package var expectsRegistry = false
         /// The host's random seed. It should differ between starts; the simulator derives it from its own seed.
-        public var seed: UInt64
+        package var seed: UInt64
         /// Whether the cluster shall keep old revisions of keys while this node leads; nil leaves it as it is.
         package var history: Bool?
         /// The machine's Unix time in milliseconds. Only an ``AgreedClock`` reads it.
@@ -72,32 +72,32 @@ public final class Node {
         }
 
         /// Creates the default options for a data folder.
-        public init(directory: String, seed: UInt64) {
+        package init(directory: String, seed: UInt64) {
             self.directory = directory
             self.seed = seed
         }
     }
 
     /// The host that runs all Raft groups of this node.
-    public let host: ClusterHost
+    package let host: ClusterHost
     /// The key-value service.
-    public let keyValue: ReplicatedKeyValue
+    package let keyValue: ReplicatedKeyValue
     /// Ends keys and leases. Its owner must poll it. Nil if the key-value group's files could not be opened.
     package let keyMaintenance: KeyspaceKeeper?
     /// The log broker service.
-    public let broker: ReplicatedBroker
+    package let broker: ReplicatedBroker
     /// The consumer group service.
-    public let consumerGroups: ReplicatedGroups
+    package let consumerGroups: ReplicatedGroups
     /// The service for membership changes and leadership transfers.
-    public let administration: ReplicatedAdministration
+    package let administration: ReplicatedAdministration
     /// The users and roles of the cluster.
-    public let access: ReplicatedAccess
+    package let access: ReplicatedAccess
     /// The key-value group's store; nil if its files could not be opened.
-    public let store: (any KeyValueStore)?
+    package let store: (any KeyValueStore)?
     /// The cluster's topics and this node's open partitions.
-    public let topics: TopicTable
+    package let topics: TopicTable
     /// The latest status of each group, readable from any thread.
-    public let statuses: StatusTable
+    package let statuses: StatusTable
     /// Makes small appends to many logs durable with one write.
     package let journal: LogJournal?
     /// Counts the memory of stores and groups. The node's owner must call ``MemoryCensus/take()`` regularly.
@@ -109,7 +109,7 @@ public final class Node {
     /// Opens and recovers the controller and the key-value group. Blocks.
     ///
     /// Partitions are opened once the host runs: on `opening`, apart from requests, or on `blocking` if that is nil.
-    public init(
+    package init(
         cluster: FormedCluster, member: Member, options: Options, fileSystem: any FileSystem, inbox: HostInbox,
         environment: any HostEnvironment, blocking: any BlockingExecutor,
         opening: (any BlockingExecutor)? = nil, clock: @escaping @Sendable () -> UInt64
@@ -256,7 +256,7 @@ extension Proposal {
 }
 
 /// Why a node could not be opened.
-public enum NodeError: Error, Sendable, CustomStringConvertible {
+package enum NodeError: Error, Sendable, CustomStringConvertible {
     /// A file operation failed.
     case files(FileIOError)
     /// A log, or its hard state or membership file, could not be read or written.
@@ -297,7 +297,7 @@ public enum NodeError: Error, Sendable, CustomStringConvertible {
     }
 
     /// A message for the operator.
-    public var description: String {
+    package var description: String {
         switch self {
         case .files(let error): error.description
         case .log(let error): "\(error)"

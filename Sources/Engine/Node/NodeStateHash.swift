@@ -1,7 +1,7 @@
 // Hashes a node's replicated state: nodes that applied the same entries return the same hash. The snapshot is taken on
 // the host's thread and read on a thread that may block.
 package import Broker
-public import Cluster
+package import Cluster
 import KeyValue
 import Raft
 import SegmentedLog
@@ -9,25 +9,25 @@ import Storage
 import Synchronization
 
 /// A hash of one group's replicated state.
-public struct GroupStateHash: Hashable, Sendable {
+package struct GroupStateHash: Hashable, Sendable {
     /// The group that was hashed.
-    public var group: GroupID
+    package var group: GroupID
     /// The newest applied entry that the hash covers.
-    public var applied: UInt64
+    package var applied: UInt64
     /// The hash of the keys and values, of the controller's state, or of any other group's log frames.
-    public var hash: UInt64
+    package var hash: UInt64
     /// First entry that the hash covers; 0 for the key-value group and the controller, whose hashes are of the state
     /// and not of the log.
-    public var first: UInt64
+    package var first: UInt64
     /// The hash of the store's own rows: sessions, the revision, leases, deadlines and history; 0 if there are none.
-    public var sessions: UInt64
+    package var sessions: UInt64
     /// The number of the users' keys.
-    public var keys: UInt64
+    package var keys: UInt64
     /// The last finished round of a partition whose hash covers cleaned records.
     package var round: CleaningRound.Goal?
 
     /// Creates the result of a hash request.
-    public init(
+    package init(
         group: GroupID, applied: UInt64, hash: UInt64, first: UInt64 = 0, sessions: UInt64 = 0, keys: UInt64 = 0
     ) {
         self.group = group
@@ -40,7 +40,7 @@ public struct GroupStateHash: Hashable, Sendable {
 }
 
 /// A node that can be asked for hashes of its state.
-public protocol StateHashService: AnyObject, Sendable {
+package protocol StateHashService: AnyObject, Sendable {
     /// Hashes a group's replicated state.
     /// - Parameters:
     ///   - group: the group to hash.
@@ -56,7 +56,7 @@ public protocol StateHashService: AnyObject, Sendable {
 
 extension StateHashService {
     /// Hashes a group's replicated state, without a way to cancel.
-    public func stateHash(
+    package func stateHash(
         group: GroupID, index: UInt64?, from: UInt64?,
         completion: @escaping @Sendable (Result<GroupStateHash, RequestError>) -> Void
     ) {
@@ -68,12 +68,12 @@ extension StateHashService {
 ///
 /// Hashes run one at a time on their own executor, apart from other requests. A few may wait; further ones are refused.
 /// A hash stops when its caller cancels.
-public final class NodeStateHash: StateHashService {
+package final class NodeStateHash: StateHashService {
     /// The maximum number of running and waiting hashes. Each may pin a store snapshot.
-    public static let pendingMax = 8
+    package static let pendingMax = 8
     /// The time limit of a hash in nanoseconds, counted from its snapshot. Over HTTP, the request's timeout may end the
     /// hash earlier.
-    public static let timeMax: UInt64 = 30_000_000_000
+    package static let timeMax: UInt64 = 30_000_000_000
 
     private let inbox: HostInbox
     private let store: (any KeyValueStore)?
@@ -87,7 +87,7 @@ public final class NodeStateHash: StateHashService {
     /// Creates the service for an open node.
     ///
     /// `blocking` must run one task at a time. `clock` returns nanoseconds and enforces ``NodeStateHash/timeMax``.
-    public init(
+    package init(
         node: borrowing Node, inbox: HostInbox, blocking: any BlockingExecutor,
         clock: @escaping @Sendable () -> UInt64 = { 0 }
     ) {
@@ -100,12 +100,12 @@ public final class NodeStateHash: StateHashService {
     }
 
     /// Cancels all running, waiting and future hashes.
-    public func stop() {
+    package func stop() {
         isStopped.store(true, ordering: .relaxed)
     }
 
     /// Hashes a group's state once entry `index` is applied. Fails with `unavailable` if overloaded or cancelled.
-    public func stateHash(
+    package func stateHash(
         group id: GroupID, index: UInt64?, from: UInt64?, unless isOver: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<GroupStateHash, RequestError>) -> Void
     ) {

@@ -3,7 +3,7 @@ import Raft
 import SegmentedLog
 
 /// The damage of a replica that has peers. Its files stay in place until a peer has checked its own.
-public struct ReplicaDamage: Sendable {
+package struct ReplicaDamage: Sendable {
     let reason: String
     let term: Term
     /// The last entry that the replica has had; nil if that is unknown. A replica that knows it can still vote while it

@@ -1,14 +1,14 @@
 // The users of the cluster as one node sees them. A node that starts replays old entries, and its commit index is not
 // durable: its table could bring a revoked credential back. So it shows no table until a majority has confirmed that it
 // has caught up. From then on it keeps its table, also while it is cut off.
-public import AccessControl
+package import AccessControl
 import Broker
 import Cluster
 import Raft
 import Synchronization
 
 /// Reads the access table from this node's replica of the controller, and changes it through the controller's log.
-public final class ReplicatedAccess: AccessService {
+package final class ReplicatedAccess: AccessService {
     private let inbox: HostInbox
     private let controller: ControllerView
     private let isConfirmed = Atomic(false)
@@ -22,10 +22,10 @@ public final class ReplicatedAccess: AccessService {
     func confirm() { isConfirmed.store(true, ordering: .releasing) }
 
     /// The table; nil until this node has caught up with the controller once.
-    public func accessTable() -> AccessTable? { isConfirmed.load(ordering: .acquiring) ? controller.access : nil }
+    package func accessTable() -> AccessTable? { isConfirmed.load(ordering: .acquiring) ? controller.access : nil }
 
     /// Commits a change through the controller's leader, and waits until this node has applied it.
-    public func change(_ change: AccessChange, completion: @escaping @Sendable (Result<Void, AccessError>) -> Void) {
+    package func change(_ change: AccessChange, completion: @escaping @Sendable (Result<Void, AccessError>) -> Void) {
         do throws(AccessError) {
             try change.validate()
         } catch {

@@ -1,12 +1,12 @@
 // The administration of one node: turns requests into commands of the controller and questions to the host. Holds no
 // state.
 import Broker
-public import Cluster
+package import Cluster
 import Raft
 import Synchronization
 
 /// Serves cluster overviews, membership changes and leadership transfers on one node.
-public final class ReplicatedAdministration: ClusterAdministration {
+package final class ReplicatedAdministration: ClusterAdministration {
     private let inbox: HostInbox
     private let statuses: StatusTable
     private let members: MembershipTable
@@ -22,7 +22,7 @@ public final class ReplicatedAdministration: ClusterAdministration {
     }
 
     /// Returns this node's view of the members, groups, outages and feature levels.
-    public func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
+    package func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
         let (clusterID, members) = (clusterID, members)
         ask(completion) { host in
             ClusterOverview(
@@ -41,7 +41,7 @@ public final class ReplicatedAdministration: ClusterAdministration {
     private static let nameBytesMax: Int = 1024
 
     /// Proposes a membership change to the controller, and completes with its log index.
-    public func change(
+    package func change(
         _ command: MembershipCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
         switch command {
@@ -61,7 +61,7 @@ public final class ReplicatedAdministration: ClusterAdministration {
     }
 
     /// Asks for the leadership of a group, or of all groups if nil, to move to the named voter.
-    public func transfer(
+    package func transfer(
         group: GroupID?, to name: String, completion: @escaping @Sendable (Result<Int, RequestError>) -> Void
     ) {
         guard let target = members.current.member(spelled: name) else {

@@ -3,14 +3,14 @@
 import CEngine
 
 /// A record's header: a name and an optional value.
-public struct RecordHeader: Hashable, Sendable {
+package struct RecordHeader: Hashable, Sendable {
     /// The header's name, encoded as UTF-8.
-    public var key: String
+    package var key: String
     /// The header's value; nil is distinct from empty.
-    public var value: [UInt8]?
+    package var value: [UInt8]?
 
     /// Creates a header from a name and an optional value.
-    public init(key: String, value: [UInt8]?) {
+    package init(key: String, value: [UInt8]?) {
         self.key = key
         self.value = value
     }
@@ -21,7 +21,7 @@ public struct RecordHeader: Hashable, Sendable {
 ///     var batch = RecordBatch()
 ///     batch.append(key: nil, value: Array("Hello".utf8), timestamp: 1_700_000_000_000)
 ///     let bytes = batch.encoded()
-public struct RecordBatch: Sendable {
+package struct RecordBatch: Sendable {
     /// Space for the header, then the encoded records.
     private var bytes: [UInt8]
     private var baseTimestamp: Int64 = 0
@@ -29,30 +29,30 @@ public struct RecordBatch: Sendable {
     private let producer: Producer
 
     /// The number of records appended so far.
-    public private(set) var count = 0
+    package private(set) var count = 0
 
     /// The producer identity and sequence used to detect duplicates. All fields are -1 without idempotence.
-    public struct Producer: Hashable, Sendable {
+    package struct Producer: Hashable, Sendable {
         /// The producer's ID, or -1.
-        public var id: Int64
+        package var id: Int64
         /// The producer's epoch, or -1.
-        public var epoch: Int16
+        package var epoch: Int16
         /// The sequence number of the batch's first record, or -1.
-        public var baseSequence: Int32
+        package var baseSequence: Int32
 
         /// Creates a producer identity. The defaults describe a producer without idempotence.
-        public init(id: Int64 = -1, epoch: Int16 = -1, baseSequence: Int32 = -1) {
+        package init(id: Int64 = -1, epoch: Int16 = -1, baseSequence: Int32 = -1) {
             self.id = id
             self.epoch = epoch
             self.baseSequence = baseSequence
         }
 
         /// Whether all fields are set, so that the broker can recognize a retried batch.
-        public var isIdempotent: Bool { id >= 0 && epoch >= 0 && baseSequence >= 0 }
+        package var isIdempotent: Bool { id >= 0 && epoch >= 0 && baseSequence >= 0 }
     }
 
     /// Creates an empty batch with capacity for at least `reservingBytes` encoded bytes.
-    public init(producer: Producer = Producer(), reservingBytes: Int = 0) {
+    package init(producer: Producer = Producer(), reservingBytes: Int = 0) {
         self.producer = producer
         bytes = []
         bytes.reserveCapacity(max(reservingBytes, 256))
@@ -60,12 +60,12 @@ public struct RecordBatch: Sendable {
     }
 
     /// Whether the batch has no records.
-    public var isEmpty: Bool { count == 0 }
+    package var isEmpty: Bool { count == 0 }
     /// Encoded size so far.
-    public var byteCount: Int { bytes.count }
+    package var byteCount: Int { bytes.count }
 
     /// Adds a record. `timestamp` is in milliseconds since 1970.
-    public mutating func append(
+    package mutating func append(
         key: [UInt8]?, value: [UInt8]?, headers: [RecordHeader] = [], timestamp: Int64
     ) {
         if count == 0 { baseTimestamp = timestamp }
@@ -95,7 +95,7 @@ public struct RecordBatch: Sendable {
 
     /// The finished batch, base offset 0, leader epoch -1. The builder can go on afterwards.
     /// - Complexity: O(bytes), one pass of CRC-32C.
-    public consuming func encoded() -> [UInt8] {
+    package consuming func encoded() -> [UInt8] {
         precondition(count > 0, "a record batch needs at least one record")
         var result = bytes
         Self.finish(
@@ -107,7 +107,7 @@ public struct RecordBatch: Sendable {
     ///
     /// The builder stays usable, so the same records can be encoded again with another sequence.
     /// - Complexity: O(bytes), one pass of CRC-32C and one of the codec.
-    public func encoded(producer: Producer, codec: RecordCodec) -> [UInt8] {
+    package func encoded(producer: Producer, codec: RecordCodec) -> [UInt8] {
         encoded(producer: producer, codec: codec, isTransactional: false)
     }
 
@@ -164,7 +164,7 @@ extension RecordBatch {
     /// `values` holds them back to back. All get `timestamp`, in milliseconds since 1970. The result is the same as
     /// appending them one by one.
     /// - Complexity: O(bytes), one allocation.
-    public static func encoded(
+    package static func encoded(
         values: UnsafeRawBufferPointer, valueBytes: Int, timestamp: Int64, producer: Producer = Producer()
     ) -> [UInt8] {
         precondition(

@@ -3,68 +3,68 @@
 import CEngine
 
 /// One record. Its key and value share the memory of the batch, or of its decompressed records.
-public struct Record: Sendable {
+package struct Record: Sendable {
     /// The record's offset in its partition.
-    public var offset: UInt64
+    package var offset: UInt64
     /// The record's time in milliseconds since 1970.
-    public var timestamp: Int64
+    package var timestamp: Int64
     /// The key; nil is distinct from empty.
-    public var key: ArraySlice<UInt8>?
+    package var key: ArraySlice<UInt8>?
     /// The value; nil is distinct from empty.
-    public var value: ArraySlice<UInt8>?
+    package var value: ArraySlice<UInt8>?
     /// The headers, in their encoded order.
-    public var headers: [RecordHeader]
+    package var headers: [RecordHeader]
 }
 
 /// A record batch whose framing and checksum have been verified.
-public struct RecordBatchView: Sendable {
+package struct RecordBatchView: Sendable {
     /// The whole batch.
-    public let bytes: ArraySlice<UInt8>
+    package let bytes: ArraySlice<UInt8>
 
     /// The offset of the first record, which the leader assigns.
-    public let baseOffset: Int64
+    package let baseOffset: Int64
     /// The partition leader epoch, which the leader assigns.
-    public let leaderEpoch: Int32
+    package let leaderEpoch: Int32
     /// Kafka's attribute bits, including codec, timestamp type, and the transactional and control flags.
-    public let attributes: Int16
+    package let attributes: Int16
     /// The base of the records' timestamp deltas, in milliseconds since 1970.
-    public let baseTimestamp: Int64
+    package let baseTimestamp: Int64
     /// The newest timestamp according to the header, in milliseconds since 1970.
-    public let maxTimestamp: Int64
+    package let maxTimestamp: Int64
     /// The producer's ID, epoch and base sequence.
-    public let producer: RecordBatch.Producer
+    package let producer: RecordBatch.Producer
     /// The number of records, at least 1.
-    public let count: Int
+    package let count: Int
 
     /// Encoded size of the fixed header.
-    public static let headerBytes = BatchField.headerBytes
+    package static let headerBytes = BatchField.headerBytes
 
     /// The codec's number: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd. See ``RecordCodec``.
-    public var compression: Int { Int(attributes & 0x7) }
+    package var compression: Int { Int(attributes & 0x7) }
 
     /// Returns whether the attributes of an unvalidated batch declare compression.
-    public static func isCompressed(_ batch: [UInt8]) -> Bool {
+    package static func isCompressed(_ batch: [UInt8]) -> Bool {
         batch.count > BatchField.attributes + 1 && batch[BatchField.attributes + 1] & 0x7 != 0
     }
     /// Whether the records are compressed.
-    public var isCompressed: Bool { compression != 0 }
+    package var isCompressed: Bool { compression != 0 }
     /// Whether every record's timestamp is the broker's append time (Kafka's LogAppendTime).
-    public var usesAppendTime: Bool { attributes & 0x8 != 0 }
+    package var usesAppendTime: Bool { attributes & 0x8 != 0 }
     /// Whether the batch belongs to a Kafka transaction.
-    public var isTransactional: Bool { attributes & 0x10 != 0 }
+    package var isTransactional: Bool { attributes & 0x10 != 0 }
     /// Whether this is a Kafka control batch, such as a transaction marker.
-    public var isControl: Bool { attributes & 0x20 != 0 }
+    package var isControl: Bool { attributes & 0x20 != 0 }
     /// Offset of the record after this batch.
-    public var endOffset: UInt64 { UInt64(bitPattern: baseOffset) &+ UInt64(count) }
+    package var endOffset: UInt64 { UInt64(bitPattern: baseOffset) &+ UInt64(count) }
 
     /// Checks exactly one batch: version 2, length, CRC-32C, count = last offset delta + 1.
     /// - Complexity: O(bytes), one pass of CRC-32C; records are not checked.
-    public init(validating bytes: [UInt8]) throws(RecordsError) {
+    package init(validating bytes: [UInt8]) throws(RecordsError) {
         try self.init(validating: bytes[...])
     }
 
     /// Checks exactly one batch in place. See ``init(validating:)-([UInt8])``.
-    public init(validating bytes: ArraySlice<UInt8>) throws(RecordsError) {
+    package init(validating bytes: ArraySlice<UInt8>) throws(RecordsError) {
         let header = try Self.header(of: bytes)
         guard header.byteCount == bytes.count else {
             throw RecordsError(
@@ -75,7 +75,7 @@ public struct RecordBatchView: Sendable {
     }
 
     /// Splits a run of batches, as a fetch returns them, and checks each.
-    public static func batches(in bytes: [UInt8]) throws(RecordsError) -> [RecordBatchView] {
+    package static func batches(in bytes: [UInt8]) throws(RecordsError) -> [RecordBatchView] {
         let run = split(bytes)
         if let error = run.error { throw error }
         return run.batches
@@ -83,7 +83,7 @@ public struct RecordBatchView: Sendable {
 
     /// Splits and validates a run of batches, stopping at the first invalid one.
     /// - Returns: the valid batches before it, and its error; the error is nil if all are valid.
-    public static func split(_ bytes: [UInt8]) -> (batches: [RecordBatchView], error: RecordsError?) {
+    package static func split(_ bytes: [UInt8]) -> (batches: [RecordBatchView], error: RecordsError?) {
         var result: [RecordBatchView] = []
         var rest = bytes[...]
         while !rest.isEmpty {
@@ -167,7 +167,7 @@ public struct RecordBatchView: Sendable {
     // MARK: stamping
 
     /// Writes the fields that the leader decides, which the checksum does not cover, into a batch that was checked.
-    public static func stamp(_ bytes: inout [UInt8], baseOffset: Int64, leaderEpoch: Int32) {
+    package static func stamp(_ bytes: inout [UInt8], baseOffset: Int64, leaderEpoch: Int32) {
         bytes.withUnsafeMutableBytes { stamp($0, baseOffset: baseOffset, leaderEpoch: leaderEpoch) }
     }
 
@@ -180,7 +180,7 @@ public struct RecordBatchView: Sendable {
 
     /// Reads the producer fields of a validated batch. All are -1 if `head` is too short.
     /// - Parameter head: at least the batch's first ``headerBytes``.
-    public static func producer(ofHead head: UnsafeRawBufferPointer) -> RecordBatch.Producer {
+    package static func producer(ofHead head: UnsafeRawBufferPointer) -> RecordBatch.Producer {
         guard head.count >= BatchField.headerBytes else { return RecordBatch.Producer() }
         return RecordBatch.Producer(
             id: head.bigEndian(BatchField.producerID), epoch: head.bigEndian(BatchField.producerEpoch),
@@ -189,12 +189,12 @@ public struct RecordBatchView: Sendable {
 
     /// The newest time in a batch that was checked, in milliseconds since 1970; -1 if `head` is too short.
     /// - Parameter head: at least the batch's first ``headerBytes``.
-    public static func maxTimestamp(ofHead head: UnsafeRawBufferPointer) -> Int64 {
+    package static func maxTimestamp(ofHead head: UnsafeRawBufferPointer) -> Int64 {
         head.count >= BatchField.headerBytes ? head.bigEndian(BatchField.maxTimestamp) : -1
     }
 
     /// Returns the number of records in a validated batch.
-    public static func recordCount(of bytes: [UInt8]) -> UInt32 {
+    package static func recordCount(of bytes: [UInt8]) -> UInt32 {
         precondition(bytes.count >= BatchField.headerBytes, "only a checked batch has a record count")
         return bytes.withUnsafeBytes { $0.bigEndian(BatchField.recordCount, as: UInt32.self) }
     }

@@ -221,7 +221,7 @@ extension RecordBatchView {
     /// Checks that the records fill the batch exactly and are what the header says, without keeping any. Compressed
     /// records are decompressed chunk by chunk.
     /// - Complexity: O(bytes), no allocation unless the batch is compressed.
-    public func checkRecords() throws(RecordsError) { _ = try newestOfCheckedRecords(within: .unlimited) }
+    package func checkRecords() throws(RecordsError) { _ = try newestOfCheckedRecords(within: .unlimited) }
 
     /// The newest timestamp of a stored batch's records. Earlier versions stored whatever the header claimed, so the
     /// header counts only if the records can't be read.
@@ -253,7 +253,7 @@ extension RecordBatchView {
     /// - Throws: ``RecordsError/Code/malformed`` or ``RecordsError/Code/checksum`` if bytes were lost or changed in
     ///   transit; another code if the content is invalid or not allowed.
     /// - Complexity: O(bytes), one pass of CRC-32C and one over the records.
-    public static func admitting(_ bytes: [UInt8]) throws(RecordsError) -> RecordBatchView {
+    package static func admitting(_ bytes: [UInt8]) throws(RecordsError) -> RecordBatchView {
         try admitting(bytes, needsKeys: false)
     }
 

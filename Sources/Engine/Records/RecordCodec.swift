@@ -6,7 +6,7 @@ import CZlib
 import CZstd
 
 /// How the records of a batch are compressed: the low three bits of its attributes.
-public enum RecordCodec: Int, Sendable, CaseIterable {
+package enum RecordCodec: Int, Sendable, CaseIterable {
     /// No compression.
     case none = 0
     /// gzip (RFC 1952).
@@ -20,14 +20,14 @@ public enum RecordCodec: Int, Sendable, CaseIterable {
 }
 
 /// Bounds of the record codec.
-public enum RecordLimits {
+package enum RecordLimits {
     /// The maximum size of one batch's records after decompression: 32 MiB.
-    public static let decompressedBytesMax = 32 * 1024 * 1024
+    package static let decompressedBytesMax = 32 * 1024 * 1024
     /// The base-2 logarithm of the largest zstd window that is accepted: 128 MiB, which level 22 uses. A frame with a
     /// larger window gets `INVALID_RECORD`. At most ``decompressedBytesMax`` of a window are filled.
-    public static let zstdWindowLogMax = 27
+    package static let zstdWindowLogMax = 27
     /// The smallest encoding of a record: seven fields of one byte each.
-    public static let recordBytesMin = 7
+    package static let recordBytesMin = 7
     /// The most records of a new batch; more get `INVALID_RECORD`. Only a compressed batch can hold more.
     package static let recordsPerBatchMax: Int = 1024 * 1024
     /// The most headers of a new batch, in all its records; more get `INVALID_RECORD`.

@@ -7,7 +7,7 @@ import CZstd
 extension RecordCodec {
     /// Compresses arbitrary bytes in this codec's format.
     /// - Returns: nil when the result would not be smaller, or there is no memory for it.
-    public func compressed(_ bytes: [UInt8]) -> [UInt8]? {
+    package func compressed(_ bytes: [UInt8]) -> [UInt8]? {
         bytes.withUnsafeBytes { compressed($0, behind: 0) }
     }
 

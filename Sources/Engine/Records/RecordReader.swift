@@ -3,7 +3,7 @@
 // records are checked before the first one is handed out: a batch is read whole or not at all.
 
 /// An iterator over the records of one batch. It copies their headers, but not their keys and values.
-public struct RecordReader: Sendable {
+package struct RecordReader: Sendable {
     /// The records' bytes, decompressed.
     private let content: ArraySlice<UInt8>
     private var position: Int = 0
@@ -30,7 +30,7 @@ public struct RecordReader: Sendable {
     var countMax: Int { min(batch.count, content.count / RecordLimits.recordBytesMin) }
 
     /// Returns the next record, or nil after the last one.
-    public mutating func next() throws(RecordsError) -> Record? {
+    package mutating func next() throws(RecordsError) -> Record? {
         let (index, start, buildsHeaders) = (index, position, buildsHeaders)
         guard index < batch.count else {
             guard position == content.count else {
@@ -93,7 +93,7 @@ extension RecordBatchView {
     /// Reads the records one after another.
     /// - Throws: when any of them can't be read, or has more than 262,144 headers.
     /// - Complexity: O(bytes), one pass over the records.
-    public func reader() throws(RecordsError) -> RecordReader {
+    package func reader() throws(RecordsError) -> RecordReader {
         try RecordReader(self, buildsHeaders: true)
     }
 
@@ -103,7 +103,7 @@ extension RecordBatchView {
     }
 
     /// All records in order. Keys and values share the batch's memory, or that of its decompressed records.
-    public func records() throws(RecordsError) -> [Record] {
+    package func records() throws(RecordsError) -> [Record] {
         var reader = try reader()
         var result: [Record] = []
         // The content's size bounds `countMax`, so a forged count can't force a huge allocation.

@@ -1,9 +1,9 @@
 // The one error of the record codec: what is wrong with some bytes, where, and what to do.
 
 /// Bytes that are not a record batch, or not one that can be read here.
-public struct RecordsError: Error, Sendable, Hashable, CustomStringConvertible {
+package struct RecordsError: Error, Sendable, Hashable, CustomStringConvertible {
     /// The reason why a batch was rejected.
-    public enum Code: Sendable, Hashable {
+    package enum Code: Sendable, Hashable {
         /// Too short, or cut off: bytes were lost on their way.
         case malformed
         /// The batch was damaged on its way: its CRC-32C does not hold.
@@ -19,20 +19,20 @@ public struct RecordsError: Error, Sendable, Hashable, CustomStringConvertible {
         case compressed
 
         /// True when bytes were lost or changed on their way, so that sending them again may help.
-        public var isDamage: Bool { self == .malformed || self == .checksum }
+        package var isDamage: Bool { self == .malformed || self == .checksum }
     }
 
     /// The kind of failure.
-    public var code: Code
+    package var code: Code
     /// An explanation of the failure and its remedy.
-    public var message: String
+    package var message: String
 
     /// Creates an error from a code and a message.
-    public init(_ code: Code, _ message: String) {
+    package init(_ code: Code, _ message: String) {
         self.code = code
         self.message = message
     }
 
     /// The error's message.
-    public var description: String { message }
+    package var description: String { message }
 }

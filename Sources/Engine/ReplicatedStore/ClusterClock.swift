@@ -5,7 +5,7 @@
 ///
 /// Each leader continues from the newest time in the log at the rate of its own clock. The clocks of different nodes
 /// are never compared.
-public struct ClusterClock: Sendable {
+package struct ClusterClock: Sendable {
     private var newest: UInt64
     private var anchor: (term: UInt64, time: UInt64, nanoseconds: UInt64)?
     private let clock: @Sendable () -> UInt64
@@ -14,18 +14,18 @@ public struct ClusterClock: Sendable {
     /// - Parameters:
     ///   - start: the newest time that the applied state knows, in milliseconds.
     ///   - clock: nanoseconds of a clock that only goes forward.
-    public init(start: UInt64, clock: @escaping @Sendable () -> UInt64) {
+    package init(start: UInt64, clock: @escaping @Sendable () -> UInt64) {
         newest = start
         self.clock = clock
     }
 
     /// Records the time of a log entry, in milliseconds. The clock never returns an earlier time afterwards.
-    public mutating func saw(_ time: UInt64) {
+    package mutating func saw(_ time: UInt64) {
         newest = max(newest, time)
     }
 
     /// The time for an entry that this node proposes as the leader of `term`.
-    public mutating func now(term: UInt64) -> UInt64 {
+    package mutating func now(term: UInt64) -> UInt64 {
         let nanoseconds = clock()
         guard let anchor, anchor.term == term else {
             anchor = (term, newest, nanoseconds)

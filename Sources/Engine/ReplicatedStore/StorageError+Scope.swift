@@ -1,12 +1,12 @@
 // Whether a failure of a state machine's store ends the node or only takes its group out of service.
-public import Cluster
+package import Cluster
 import FileIO
-public import Storage
+package import Storage
 
 extension StorageError {
     /// The extent of the failure: a failed read has the replica's files checked, and a failed write stops the node.
     /// Anything else stops the group.
-    public var scope: FailureScope {
+    package var scope: FailureScope {
         if isDamage { return .damagedLog }
         return switch self {
         case .io(let error):

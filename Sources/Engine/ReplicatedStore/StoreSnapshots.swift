@@ -1,11 +1,11 @@
 // An outgoing snapshot is a checkpoint made of hard links. An incoming snapshot replaces the store's folder; a crash at
 // any step leaves either the old or the new store. These calls block, so use threads that may block.
 package import Base
-public import Cluster
-public import FileIO
-public import Raft
-public import SegmentedLog
-public import Storage
+package import Cluster
+package import FileIO
+package import Raft
+package import SegmentedLog
+package import Storage
 
 /// Creates and installs Raft snapshots of a state machine's key-value store.
 ///
@@ -15,24 +15,24 @@ public import Storage
 /// An installation commits by writing the manifest to `<engine>.install`. It then removes the old folder, renames the
 /// received one, stores the membership, resets the log and removes the manifest. If a node finds the manifest at
 /// startup, recovery completes the remaining steps.
-public final class StoreSnapshots: SnapshotStore {
+package final class StoreSnapshots: SnapshotStore {
     /// The file system that holds the store and its snapshots.
-    public let fileSystem: any FileSystem
+    package let fileSystem: any FileSystem
     private let directory: String
     private let kind: StorageEngineKind
     private let options: StoreOptions
     private let store: SwitchableStore
     /// The file in which an installation stores the snapshot's membership.
-    public let membershipFile: MembershipFile
+    package let membershipFile: MembershipFile
     /// A cap on `SnapshotSettings.logRetainedBytes`. The log itself may be larger.
-    public let logRetainedBytesMax: UInt64
+    package let logRetainedBytesMax: UInt64
     private let checkContent: @Sendable (any KeyValueStore) throws(StorageError) -> Void
 
     /// Creates the snapshot support for a store whose folder is in `directory`.
     ///
     /// `logRetainedBytesMax` caps `SnapshotSettings.logRetainedBytes`. `check` must throw if the state machine can't
     /// read its state from a received store.
-    public init(
+    package init(
         store: SwitchableStore, membershipFile: MembershipFile, directory: String, kind: StorageEngineKind,
         options: StoreOptions, fileSystem: any FileSystem, logRetainedBytesMax: UInt64 = .max,
         check: @escaping @Sendable (any KeyValueStore) throws(StorageError) -> Void
@@ -48,11 +48,11 @@ public final class StoreSnapshots: SnapshotStore {
     }
 
     /// The snapshot format, which is the storage engine's name.
-    public var format: String { kind.rawValue }
+    package var format: String { kind.rawValue }
     /// The folder that receives the files of an incoming snapshot.
-    public var incomingFolder: String { Self.incoming(directory, kind) }
+    package var incomingFolder: String { Self.incoming(directory, kind) }
     /// The newest log entry that the store's files cover.
-    public var flushed: SnapshotPoint {
+    package var flushed: SnapshotPoint {
         let flushed = store.flushed
         return SnapshotPoint(index: flushed.index, term: flushed.term)
     }
@@ -76,7 +76,7 @@ public final class StoreSnapshots: SnapshotStore {
     private static let markerBytesMax: Int = 64 << 20
 
     /// Makes all applied entries durable in the store's files.
-    public func flush() throws(SnapshotFailure) {
+    package func flush() throws(SnapshotFailure) {
         do throws(StorageError) {
             try store.flush()
         } catch {
@@ -85,7 +85,7 @@ public final class StoreSnapshots: SnapshotStore {
     }
 
     /// Exports the store to the folder `checkpoint-<number>` and lists its files with sizes and checksums.
-    public func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
+    package func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
         let folder = "\(directory)/\(Self.checkpointPrefix)\(number)"
         do {
             try fileSystem.removeTree(folder)
@@ -108,11 +108,11 @@ public final class StoreSnapshots: SnapshotStore {
     }
 
     /// Postpones compaction while a snapshot is being sent, and resumes it afterwards.
-    public func sending(_ isUnderWay: Bool) { store.putOffCompaction(isUnderWay) }
+    package func sending(_ isUnderWay: Bool) { store.putOffCompaction(isUnderWay) }
 
     /// Validates the received files by opening them as a store, with little memory, and reading all entries.
     /// - Complexity: O(bytes) of the received files.
-    public func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
+    package func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
         let scratch = Self.scratchFolder("received", in: directory)
         do throws(StorageError) {
             try ReceivedStore.check(
@@ -136,7 +136,7 @@ public final class StoreSnapshots: SnapshotStore {
     }
 
     /// Replaces the store with the received files and resets `log` to continue after the snapshot.
-    public func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
+    package func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
         do {
             try fileSystem.replaceFile(Self.marker(directory, kind), with: manifest.fileBytes)
             try store.replace { () throws(StorageError) in
@@ -190,7 +190,7 @@ public final class StoreSnapshots: SnapshotStore {
 
     /// Completes an interrupted folder replacement and removes old checkpoints. Call it before opening the store.
     /// - Returns: the manifest to pass to `finishRecovery`, or nil if no installation was interrupted.
-    public static func recover(
+    package static func recover(
         directory: String, kind: StorageEngineKind, fileSystem: any FileSystem
     ) throws(SnapshotFailure) -> SnapshotManifest? {
         do throws(FileIOError) {
@@ -216,7 +216,7 @@ public final class StoreSnapshots: SnapshotStore {
     /// Completes an interrupted installation: stores the membership and resets `log` to continue after the snapshot.
     ///
     /// Reopen the log afterwards, because the results of its earlier recovery are stale.
-    public static func finishRecovery(
+    package static func finishRecovery(
         _ manifest: SnapshotManifest, log: SegmentedLog, membershipFile: MembershipFile, directory: String,
         kind: StorageEngineKind, fileSystem: any FileSystem
     ) throws(SnapshotFailure) {

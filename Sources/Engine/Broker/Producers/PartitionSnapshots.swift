@@ -2,20 +2,20 @@
 // compacted partition. A follower receives it when it needs entries the log no longer has. Methods block, and may run
 // on the host's thread only if their comment says so.
 package import Base
-public import Cluster
-public import FileIO
-public import Raft
+package import Cluster
+package import FileIO
+package import Raft
 import Records
-public import SegmentedLog
+package import SegmentedLog
 import Synchronization
 
 /// Stores a partition's producer table in the file `producers` of its log folder. ``SnapshotFolder`` names the other
 /// files there.
-public final class PartitionSnapshots: SnapshotStore {
+package final class PartitionSnapshots: SnapshotStore {
     /// The file system that holds the log folder.
-    public let fileSystem: any FileSystem
+    package let fileSystem: any FileSystem
     /// The file that stores the group's membership.
-    public let membershipFile: MembershipFile
+    package let membershipFile: MembershipFile
     private let partition: Partition
     private let blocking: any BlockingExecutor
     private let damaged: @Sendable (SegmentedLogError) -> Void
@@ -35,7 +35,7 @@ public final class PartitionSnapshots: SnapshotStore {
     /// Creates the snapshot store of a partition.
     ///
     /// Background loads and saves run on `blocking`. `damaged` is called when a load finds log damage.
-    public convenience init(
+    package convenience init(
         partition: Partition, membershipFile: MembershipFile, fileSystem: any FileSystem,
         blocking: any BlockingExecutor, damaged: @escaping @Sendable (SegmentedLogError) -> Void
     ) {
@@ -66,15 +66,15 @@ public final class PartitionSnapshots: SnapshotStore {
     }
 
     /// The name of the snapshot format.
-    public var format: String { "partition" }
+    package var format: String { "partition" }
     /// The folder for received snapshot files.
-    public var incomingFolder: String { folder.incoming }
+    package var incomingFolder: String { folder.incoming }
     /// Always false: ``SnapshotFolder/recover(_:fileSystem:)`` removes leftovers at startup.
-    public var mayHaveLeftovers: Bool { false }
+    package var mayHaveLeftovers: Bool { false }
     /// The last entry covered by a table saved since startup; index 0 if none was saved.
-    public var flushed: SnapshotPoint { saved.withLock { $0 } }
+    package var flushed: SnapshotPoint { saved.withLock { $0 } }
     /// The entry that holds the first retained record. Log compaction must keep it.
-    public var firstIndexKept: LogIndex? {
+    package var firstIndexKept: LogIndex? {
         let retained = partition.firstOffsetKept
         let kept = partition.log.index(holdingOffset: retained)
         guard let base = partition.base, base.exists else { return kept }
@@ -257,7 +257,7 @@ public final class PartitionSnapshots: SnapshotStore {
     }
 
     /// Saves the producer table durably if entries were applied since the last save.
-    public func flush() throws(SnapshotFailure) { try save(isForced: false) }
+    package func flush() throws(SnapshotFailure) { try save(isForced: false) }
 
     private func save(isForced: Bool) throws(SnapshotFailure) {
         try exclusively { () throws(SnapshotFailure) in
@@ -279,7 +279,7 @@ public final class PartitionSnapshots: SnapshotStore {
     // MARK: to another member
 
     /// Writes the producer table to a checkpoint folder, as a snapshot at the log's head or the base's end.
-    public func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
+    package func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
         try exclusively { () throws(SnapshotFailure) in
             if let base = partition.base, base.exists {
                 return try folder.checkpoint(number) { try checkpoint(of: base, in: $0) }
@@ -332,12 +332,12 @@ public final class PartitionSnapshots: SnapshotStore {
     }
 
     /// Does nothing: a transfer only reads its checkpoint.
-    public func sending(_ isUnderWay: Bool) {}
+    package func sending(_ isUnderWay: Bool) {}
 
     // MARK: from another member
 
     /// Validates the received files, and deletes them if they are unusable.
-    public func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
+    package func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
         do throws(SnapshotFailure) {
             _ = try Self.received(manifest, of: group, in: folder)
             try checkBase(of: manifest)
@@ -383,7 +383,7 @@ public final class PartitionSnapshots: SnapshotStore {
     }
 
     /// Replaces the producer table, the base, the membership and the log with a received snapshot.
-    public func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
+    package func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
         try exclusively { () throws(SnapshotFailure) in
             let table = try Self.received(manifest, of: group, in: folder)
             try folder.decide(manifest)
@@ -398,7 +398,7 @@ public final class PartitionSnapshots: SnapshotStore {
     }
 
     /// Completes a snapshot installation that a crash interrupted. May be repeated.
-    public static func finishInstall(
+    package static func finishInstall(
         _ manifest: SnapshotManifest, of group: GroupID, log: SegmentedLog, membershipFile: MembershipFile,
         fileSystem: any FileSystem
     ) throws(SnapshotFailure) {

@@ -1,11 +1,11 @@
 // The recent batches of one idempotent producer in one partition, and the check of its next batch. The check depends
 // only on this history, so all nodes accept the same batches. It must never accept a batch that is already in the log,
 // nor call a batch written that may not be.
-public import Cluster
+package import Cluster
 import Records
 
 /// What is to be done with a batch of an idempotent producer.
-public enum ProducerVerdict: Hashable, Sendable {
+package enum ProducerVerdict: Hashable, Sendable {
     /// The batch is new and may be appended.
     case write
     /// The batch is already in the log at this offset.

@@ -1,17 +1,17 @@
 // Assigns ids to idempotent producers. The controller reserves them in blocks, so a node asks once per thousand
 // producers. Ids left over when a node stops are never used. No id may be assigned twice.
-public import Cluster
+package import Cluster
 import Synchronization
 
 /// The id and epoch that an idempotent producer writes into its batches.
-public struct ProducerIdentity: Hashable, Sendable {
+package struct ProducerIdentity: Hashable, Sendable {
     /// The producer id, unique in the cluster.
-    public var id: Int64
+    package var id: Int64
     /// The producer epoch. A higher epoch fences older instances with the same id.
-    public var epoch: Int16
+    package var epoch: Int16
 
     /// Creates a producer identity.
-    public init(id: Int64, epoch: Int16) {
+    package init(id: Int64, epoch: Int16) {
         self.id = id
         self.epoch = epoch
     }
@@ -106,7 +106,7 @@ package final class ProducerIDs: Sendable {
 
 extension ReplicatedBroker {
     /// Assigns an unused id, with epoch 0, to a new idempotent producer.
-    public func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
+    package func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
         producerIDs.next(completion)
     }
 }

@@ -1,7 +1,7 @@
 // The encoding of a producer table, for the file `producers` and for snapshots; see Docs/Formats/producers.md. Decoding
 // rejects data that is incomplete, implausible or from another partition.
 import Base
-public import Cluster
+package import Cluster
 
 extension ProducerTable {
     /// "STRATAPR" read as little endian.
@@ -16,7 +16,7 @@ extension ProducerTable {
 
     /// Encodes the table with its partition's group id and a checksum. Equal tables have equal bytes.
     /// - Complexity: O(producers), at most 1 MB, and 1.7 MB more with transactions.
-    public func encoded(for group: GroupID) -> [UInt8] { encoded(for: group, withEvicted: true) }
+    package func encoded(for group: GroupID) -> [UInt8] { encoded(for: group, withEvicted: true) }
 
     /// - Parameter withEvicted: false while some member could not read the evicted producers.
     func encoded(for group: GroupID, withEvicted: Bool) -> [UInt8] {
@@ -47,7 +47,7 @@ extension ProducerTable {
     }
 
     /// Decodes a table. Fails if the bytes are damaged, or belong to another format version or group.
-    public init?(encoded bytes: [UInt8], for group: GroupID) {
+    package init?(encoded bytes: [UInt8], for group: GroupID) {
         guard bytes.count >= Self.emptyBytes else { return nil }
         let body = bytes.count - 4
         let checksum = bytes.prefix(body).checksum()

@@ -1,13 +1,13 @@
 // The last batches of each idempotent producer of one partition, used to detect resent batches. The table depends only
 // on the log, so replicas that applied the same entries have equal tables. It must never hold uncommitted batches.
 import Base
-public import Records
+package import Records
 
 /// The recent batches of a partition's producers. A full table evicts the producer that wrote least recently,
 /// of those without an open transaction, and notes where the log has its last batch.
-public struct ProducerTable: Sendable {
+package struct ProducerTable: Sendable {
     /// The maximum number of producers in the table.
-    public static let producersMax = 8192
+    package static let producersMax = 8192
 
     private struct Slot {
         var id: Int64
@@ -22,14 +22,14 @@ public struct ProducerTable: Sendable {
     private var oldest = -1
     private var newest = -1
     /// The table covers all records before this offset.
-    public private(set) var endOffset: UInt64
+    package private(set) var endOffset: UInt64
     private(set) var transactions: TransactionTable = TransactionTable()
     private(set) var evicted: EvictedProducers = EvictedProducers()
     /// Whether the table was decoded with evicted producers, which proves that all members can read those.
     private(set) var hasStoredEvictions: Bool = false
 
     /// Creates an empty table for a log that starts at `endOffset`.
-    public init(endOffset: UInt64 = 0) { self.endOffset = endOffset }
+    package init(endOffset: UInt64 = 0) { self.endOffset = endOffset }
 
     init(endOffset: UInt64, transactions: TransactionTable, evicted: EvictedProducers) {
         (self.endOffset, self.transactions, self.evicted) = (endOffset, transactions, evicted)
@@ -37,7 +37,7 @@ public struct ProducerTable: Sendable {
     }
 
     /// The number of producers in the table.
-    public var count: Int { slots.count }
+    package var count: Int { slots.count }
 
     /// About the memory that the table takes.
     var memoryBytes: Int {
@@ -49,7 +49,7 @@ public struct ProducerTable: Sendable {
 
     /// Decides whether a batch of `count` records is new, a duplicate or out of order. An unknown producer may start at
     /// any sequence number. Only the log can tell about an evicted one.
-    public func verdict(for producer: RecordBatch.Producer, count: UInt32) -> ProducerVerdict {
+    package func verdict(for producer: RecordBatch.Producer, count: UInt32) -> ProducerVerdict {
         history(of: producer.id)?.verdict(for: producer, count: count) ?? .write
     }
 
@@ -73,7 +73,7 @@ public struct ProducerTable: Sendable {
     /// Adds a committed batch of `count` records. Call it in log order.
     ///
     /// A batch that the table already covers is ignored, so a replay may start too early.
-    public mutating func note(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
+    package mutating func note(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
         note(producer, as: .plain, count: count, at: baseOffset)
     }
 
@@ -147,7 +147,7 @@ public struct ProducerTable: Sendable {
 
 extension ProducerTable: Equatable {
     /// Compares the end offsets, the histories, the eviction order, the evicted producers and the transactions.
-    public static func == (left: ProducerTable, right: ProducerTable) -> Bool {
+    package static func == (left: ProducerTable, right: ProducerTable) -> Bool {
         left.endOffset == right.endOffset && left.histories.elementsEqual(right.histories, by: ==)
             && left.transactions == right.transactions && left.evicted == right.evicted
     }

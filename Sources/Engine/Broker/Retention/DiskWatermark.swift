@@ -1,18 +1,18 @@
 // Refuses new records and keys while the node's disk is nearly full. The reserved space is for prefix trims, elections
 // and store files, so the node keeps serving reads and accepts writes again once space is free. Followers may use half
 // of the reserve for entries from leaders with more space, and 7/8 if their group has no majority without them.
-public import Cluster
-public import FileIO
+package import Cluster
+package import FileIO
 import Synchronization
 
 /// Knows whether a disk has free space for more records.
-public final class DiskWatermark: Sendable {
+package final class DiskWatermark: Sendable {
     /// The space reserved for the node's own writes. Small disks reserve 1/20 of their size.
-    public static let reservedBytesMax: UInt64 = DiskSpace.reserveBytesMax
+    package static let reservedBytesMax: UInt64 = DiskSpace.reserveBytesMax
     /// Nanoseconds between checks while the disk has plenty of space.
-    public static let interval: UInt64 = 250_000_000
+    package static let interval: UInt64 = 250_000_000
     /// Nanoseconds between checks while less than 1 GiB is free. A fast disk could fill up within the longer interval.
-    public static let intervalWhileLow: UInt64 = 50_000_000
+    package static let intervalWhileLow: UInt64 = 50_000_000
     static let nearFactor: UInt64 = 4
 
     /// The last 1/`lastPart` of the reserve is only for the node's own writes.
@@ -34,7 +34,7 @@ public final class DiskWatermark: Sendable {
     /// Creates a monitor for the disk of the data folder `directory`.
     ///
     /// While the disk is nearly full, the groups of `inbox` refuse commands that add data.
-    public convenience init(
+    package convenience init(
         directory: String, fileSystem: any FileSystem, blocking: any BlockingExecutor, inbox: HostInbox? = nil
     ) {
         self.init(directory: directory, fileSystem: fileSystem, blocking: blocking, inbox: inbox) { 0 }
@@ -61,11 +61,11 @@ public final class DiskWatermark: Sendable {
     }
 
     /// The result of the last successful check; nil if there was none.
-    public var space: DiskSpace? { lastSpace.withLock { $0 } }
+    package var space: DiskSpace? { lastSpace.withLock { $0 } }
 
     /// Starts a check if one is due. Returns at once.
     /// - Parameter now: monotonic nanoseconds.
-    public func poll(now: UInt64) {
+    package func poll(now: UInt64) {
         guard now >= nextCheck.load(ordering: .relaxed), !isChecking.exchange(true, ordering: .acquiring) else {
             return
         }

@@ -2,15 +2,15 @@
 // offset that stays, a little-endian u64. All replicas carry it out at the same place in the log, so that they begin
 // with the same record. After a restart entries are not visited one by one; these are read when the log is opened.
 import Cluster
-public import SegmentedLog
+package import SegmentedLog
 
 /// A log entry that removes all records before an offset.
-public struct PrefixTrim: Hashable, Sendable {
+package struct PrefixTrim: Hashable, Sendable {
     /// The first offset that stays.
-    public var offset: UInt64
+    package var offset: UInt64
 
     /// Creates a trim that keeps the records from `offset` on.
-    public init(offset: UInt64) { self.offset = offset }
+    package init(offset: UInt64) { self.offset = offset }
 
     /// Decodes a trim; nil unless the payload has 8 bytes.
     init?(payload: ArraySlice<UInt8>) {
@@ -46,14 +46,14 @@ enum Removal: Hashable, Sendable {
 }
 
 /// A prefix trim or a round of cleaning, found when a log is opened. Unless it is committed, it may be overwritten.
-public struct RecordedTrim: Hashable, Sendable {
+package struct RecordedTrim: Hashable, Sendable {
     var index: UInt64
     var term: UInt64
     var removal: Removal
 
     /// Reads the removals of a log that was just opened. Blocks.
     /// - Complexity: one read for each of them.
-    public static func all(in log: SegmentedLog) throws(SegmentedLogError) -> [RecordedTrim] {
+    package static func all(in log: SegmentedLog) throws(SegmentedLogError) -> [RecordedTrim] {
         var found: [RecordedTrim] = []
         for control in log.recovery.controlFrames where control.kind == .prefixTrim {
             let frames = try log.read(from: control.index, through: control.index, maxBytes: 0)

@@ -5,7 +5,7 @@ import SegmentedLog
 import Synchronization
 
 /// Why old records were removed.
-public enum RemovalReason: String, CaseIterable, Sendable {
+package enum RemovalReason: String, CaseIterable, Sendable {
     /// The records were older than `retention.ms`.
     case age
     /// The partition was larger than `retention.bytes`.
@@ -23,18 +23,18 @@ public enum RemovalReason: String, CaseIterable, Sendable {
 }
 
 /// Removals since the node started, by reason. Totals only grow.
-public final class RemovalCounters: Sendable {
+package final class RemovalCounters: Sendable {
     /// How much was removed.
-    public struct Amount: Hashable, Sendable {
+    package struct Amount: Hashable, Sendable {
         /// The number of removed records.
-        public internal(set) var records: UInt64 = 0
+        package internal(set) var records: UInt64 = 0
         /// The size of the segments whose records are now all removed.
-        public internal(set) var bytes: UInt64 = 0
+        package internal(set) var bytes: UInt64 = 0
     }
     private let amounts = Mutex<[RemovalReason: Amount]>([:])
 
     /// Returns the total removed for one reason.
-    public func amount(_ reason: RemovalReason) -> Amount { amounts.withLock { $0[reason] ?? Amount() } }
+    package func amount(_ reason: RemovalReason) -> Amount { amounts.withLock { $0[reason] ?? Amount() } }
 
     /// Counts and logs an applied removal, except for records that another removal already counted.
     /// - Parameters:

@@ -2,7 +2,7 @@
 // the age or size limit; every replica applies that (PrefixTrim.swift) and deletes its own files. Only closed segments
 // can be deleted, so every replica also closes an active segment that is too old or fully trimmed. It must never remove
 // records that a topic's settings keep. The leader of a compacted partition also proposes its rounds of cleaning here.
-public import Cluster
+package import Cluster
 import FileIO
 import Raft
 import Records
@@ -10,9 +10,9 @@ import SegmentedLog
 import Synchronization
 
 /// Keeps the partitions of a node within their topics' bounds.
-public final class Retention: Sendable {
+package final class Retention: Sendable {
     /// Nanoseconds between retention checks.
-    public static let interval: UInt64 = 5_000_000_000
+    package static let interval: UInt64 = 5_000_000_000
 
     /// The most bytes of one partition whose age a check compares with `min.compaction.lag.ms`. The rest waits for the
     /// next check.
@@ -39,7 +39,7 @@ public final class Retention: Sendable {
     private let blocking: any BlockingExecutor
 
     /// Creates the retention task of a node. It reads logs on `blocking`.
-    public init(topics: TopicTable, statuses: StatusTable, inbox: HostInbox, blocking: any BlockingExecutor) {
+    package init(topics: TopicTable, statuses: StatusTable, inbox: HostInbox, blocking: any BlockingExecutor) {
         self.topics = topics
         self.statuses = statuses
         self.inbox = inbox
@@ -50,7 +50,7 @@ public final class Retention: Sendable {
     /// - Parameters:
     ///   - now: monotonic nanoseconds.
     ///   - time: milliseconds since 1970.
-    public func poll(now: UInt64, time: Int64) { poll(now: now, time: time, isAgreed: true) }
+    package func poll(now: UInt64, time: Int64) { poll(now: now, time: time, isAgreed: true) }
 
     /// - Parameters:
     ///   - isAgreed: whether a majority has this time. If not, only the limits of size apply.

@@ -1,12 +1,12 @@
 // The commands of the controller's log. Each begins with a byte that names its kind, and some need a feature level
 // (``ControllerCommand/requiredLevel``). Docs/Formats/controller.md has them field by field. Decoding trusts nothing.
-public import AccessControl
+package import AccessControl
 import Base
-public import Cluster
-public import Raft
+package import Cluster
+package import Raft
 
 /// A command to the controller.
-public enum ControllerCommand: Hashable, Sendable {
+package enum ControllerCommand: Hashable, Sendable {
     /// Creates a topic with a replica on every member, as versions before feature level 2 do.
     case createTopic(name: String, partitions: UInt32)
     /// Changes the cluster's membership.
@@ -22,7 +22,7 @@ public enum ControllerCommand: Hashable, Sendable {
     private static let accessTag: UInt8 = 15
 
     /// The feature level that the cluster needs before this command may be proposed.
-    public var requiredLevel: UInt32 {
+    package var requiredLevel: UInt32 {
         switch self {
         case .topics(let command): command.requiredLevel
         case .access(let change): change.hasScram ? FeatureLevel.scram : FeatureLevel.accessControl
@@ -31,7 +31,7 @@ public enum ControllerCommand: Hashable, Sendable {
     }
 
     /// The command's bytes, little endian. `createTopic` is `u8 1 | u32 partitions | name in UTF-8`.
-    public var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         switch self {
         case .createTopic(let name, let partitions):
             var writer = ByteWriter()
@@ -47,7 +47,7 @@ public enum ControllerCommand: Hashable, Sendable {
     }
 
     /// Decodes a command; nil if it is malformed or unknown.
-    public init?(_ bytes: ArraySlice<UInt8>) {
+    package init?(_ bytes: ArraySlice<UInt8>) {
         guard let tag = bytes.first else { return nil }
         if MembershipCommand.tags.contains(tag) {
             guard let command = MembershipCommand(bytes) else { return nil }
@@ -72,7 +72,7 @@ public enum ControllerCommand: Hashable, Sendable {
 
 /// A change to topics or their replicas. Commands refer to topics by id, so a late command never affects a new topic
 /// with the same name.
-public enum TopicCommand: Hashable, Sendable {
+package enum TopicCommand: Hashable, Sendable {
     /// Creates a topic. The replication factor is at least 1; a cluster with fewer voters uses all of them.
     case create(name: String, partitions: UInt32, replicationFactor: UInt32, settings: TopicSettings)
     /// Deletes a topic.
@@ -100,12 +100,12 @@ public enum TopicCommand: Hashable, Sendable {
     case reassign(id: UInt64, replicas: [UInt32: [NodeID]])
 
     /// The first byte of an encoded command from before feature level 9.
-    public static let tags: ClosedRange<UInt8> = 6...14
+    package static let tags: ClosedRange<UInt8> = 6...14
     static let assignmentTags: ClosedRange<UInt8> = 17...19
     /// Producer ids that one command may set aside.
-    public static let producersMax: UInt32 = 1_000_000
+    package static let producersMax: UInt32 = 1_000_000
     /// The maximum length of a rack name, in bytes. A command with a longer name is refused.
-    public static let rackBytesMax = 255
+    package static let rackBytesMax = 255
 
     /// The feature level that the cluster needs before this command may be proposed.
     var requiredLevel: UInt32 {
@@ -125,7 +125,7 @@ public enum TopicCommand: Hashable, Sendable {
     }
 
     /// The command's bytes, as described in Docs/Formats/controller.md.
-    public var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var writer = ByteWriter()
         switch self {
         case .create(let name, let partitions, let factor, let settings):
@@ -199,7 +199,7 @@ public enum TopicCommand: Hashable, Sendable {
     }
 
     /// Decodes a command; nil if it is malformed or unknown.
-    public init?(_ bytes: ArraySlice<UInt8>) {
+    package init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
         guard let tag = reader.read(UInt8.self), let command = Self.decode(tag, &reader), reader.isAtEnd else {
             return nil

@@ -4,25 +4,25 @@
 import AccessControl
 import Base
 import Cluster
-public import FileIO
-public import Raft
+package import FileIO
+package import Raft
 
 /// The state of the controller as of one entry of its log.
-public struct ControllerSnapshot: Hashable, Sendable {
+package struct ControllerSnapshot: Hashable, Sendable {
     /// The controller's state.
-    public internal(set) var state: ControllerState
+    package internal(set) var state: ControllerState
     /// The last entry that the state covers; index 0 before the first one.
-    public internal(set) var point: SnapshotPoint
+    package internal(set) var point: SnapshotPoint
 
     /// Pairs a state with the last entry that it covers.
-    public init(_ state: ControllerState, at point: SnapshotPoint) {
+    package init(_ state: ControllerState, at point: SnapshotPoint) {
         self.state = state
         self.point = point
     }
 
     /// The maximum size of an encoded state. A larger state is not saved, so the log is not trimmed (`trim_failed`).
     /// 10,000 partitions with three replicas each take about 1.5 MB.
-    public static let bytesMax = 64 << 20
+    package static let bytesMax = 64 << 20
     /// A state with a higher log index, term, group number or producer id is refused. Counting never reaches this.
     static let positionMax: UInt64 = 1 << 61
     /// The file's name in the controller's log folder.
@@ -41,7 +41,7 @@ public struct ControllerSnapshot: Hashable, Sendable {
 
     /// The state with a checksum. Equal states have equal bytes.
     /// - Complexity: O(partitions + members + users).
-    public var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.magic)
         writer.write(state.hasOrigins ? Self.version : Self.lowestVersion(for: state.access))
@@ -64,7 +64,7 @@ public struct ControllerSnapshot: Hashable, Sendable {
     }
 
     /// Decodes a snapshot. `path` is used only in errors.
-    public init(encoded bytes: [UInt8], from path: String) throws(ControllerSnapshotError) {
+    package init(encoded bytes: [UInt8], from path: String) throws(ControllerSnapshotError) {
         guard bytes.count > Self.headBytes + 4, bytes.count <= Self.bytesMax else { throw .damaged(path: path) }
         let body = bytes.dropLast(4)
         var tail = ByteReader(bytes[body.endIndex...])
@@ -85,7 +85,7 @@ public struct ControllerSnapshot: Hashable, Sendable {
 
     /// Reads the file beside the controller's log. Blocks.
     /// - Returns: nil when there is none: the log then begins with the first entry, or something was lost.
-    public static func load(
+    package static func load(
         beside log: String, _ fileSystem: any FileSystem
     ) throws(ControllerSnapshotError) -> ControllerSnapshot? {
         let path = "\(log)/\(fileName)"
@@ -100,13 +100,13 @@ public struct ControllerSnapshot: Hashable, Sendable {
     }
 
     /// Replaces the file beside the controller's log; durable on return. The node must not be running. Blocks.
-    public func store(beside log: String, _ fileSystem: any FileSystem) throws(FileIOError) {
+    package func store(beside log: String, _ fileSystem: any FileSystem) throws(FileIOError) {
         try fileSystem.replaceFile("\(log)/\(Self.fileName)", with: encoded)
     }
 }
 
 /// Why the controller's state file can't be loaded.
-public enum ControllerSnapshotError: Error, Sendable, CustomStringConvertible {
+package enum ControllerSnapshotError: Error, Sendable, CustomStringConvertible {
     /// The file is incomplete, fails its checksum or holds an impossible state.
     case damaged(path: String)
     /// The file is intact but has a newer format.
@@ -115,7 +115,7 @@ public enum ControllerSnapshotError: Error, Sendable, CustomStringConvertible {
     case unreadable(FileIOError)
 
     /// A message for the operator.
-    public var description: String {
+    package var description: String {
         switch self {
         case .damaged(let path): "\(path) is damaged: it does not hold a complete, valid state of the controller"
         case .newerVersion(let version, let path):

@@ -2,24 +2,24 @@
 // snapshot. The file must never cover entries that a power cut could remove from the log. File operations block and
 // must not run on the host's thread.
 package import Base
-public import Cluster
-public import FileIO
-public import Raft
-public import SegmentedLog
+package import Cluster
+package import FileIO
+package import Raft
+package import SegmentedLog
 import Synchronization
 
 /// The snapshots of the controller's group; see ``SnapshotFolder`` for the files.
-public final class ControllerSnapshots: SnapshotStore {
+package final class ControllerSnapshots: SnapshotStore {
     /// Bytes of log kept for lagging members; a member that lags further receives the state. Beyond this size, the
     /// state is saved and older segments are deleted, about once per this many bytes of commands.
-    public static let logRetainedBytes: UInt64 = 1 << 20
+    package static let logRetainedBytes: UInt64 = 1 << 20
     /// Bytes of a segment of the controller's log.
-    public static let segmentBytesMax: UInt64 = 256 << 10
+    package static let segmentBytesMax: UInt64 = 256 << 10
 
     /// The file system that holds the log folder.
-    public let fileSystem: any FileSystem
+    package let fileSystem: any FileSystem
     /// The file that stores the group's membership.
-    public let membershipFile: MembershipFile
+    package let membershipFile: MembershipFile
     private let view: ControllerView
     private let log: SegmentedLog
     private let saved: Mutex<SnapshotPoint>
@@ -27,7 +27,7 @@ public final class ControllerSnapshots: SnapshotStore {
     private let files = Mutex(())
 
     /// Creates the store for the controller's log. `view` must hold the saved state, or the initial one if none exists.
-    public init(view: ControllerView, log: SegmentedLog, membershipFile: MembershipFile, fileSystem: any FileSystem) {
+    package init(view: ControllerView, log: SegmentedLog, membershipFile: MembershipFile, fileSystem: any FileSystem) {
         self.view = view
         self.log = log
         self.membershipFile = membershipFile
@@ -41,22 +41,22 @@ public final class ControllerSnapshots: SnapshotStore {
     }
 
     /// The name of the snapshot format.
-    public var format: String { "controller" }
+    package var format: String { "controller" }
     /// The folder for received snapshot files.
-    public var incomingFolder: String { folder.incoming }
+    package var incomingFolder: String { folder.incoming }
     /// Always false: ``SnapshotFolder/recover(_:fileSystem:)`` removes leftovers at startup.
-    public var mayHaveLeftovers: Bool { false }
+    package var mayHaveLeftovers: Bool { false }
     /// The last entry that the state file covers.
-    public var flushed: SnapshotPoint { saved.withLock { $0 } }
+    package var flushed: SnapshotPoint { saved.withLock { $0 } }
     /// Bytes of log kept for lagging members.
-    public var logRetainedBytesMax: UInt64 { Self.logRetainedBytes }
+    package var logRetainedBytesMax: UInt64 { Self.logRetainedBytes }
     /// Keeps the whole log until feature level 2, because older members can't install a snapshot.
-    public var firstIndexKept: LogIndex? {
+    package var firstIndexKept: LogIndex? {
         view.current.featureLevel >= FeatureLevel.topicPlacement ? nil : 1
     }
 
     /// Saves the state durably if it is newer than the file. Syncs the log first if needed.
-    public func flush() throws(SnapshotFailure) {
+    package func flush() throws(SnapshotFailure) {
         try files.withLock { (_) throws(SnapshotFailure) in
             let snapshot = view.snapshot
             if snapshot.point.index > flushed.index { try save(snapshot) }
@@ -87,7 +87,7 @@ public final class ControllerSnapshots: SnapshotStore {
     // MARK: to another member
 
     /// Writes the current state to a checkpoint folder for sending.
-    public func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
+    package func checkpoint(_ number: UInt64) throws(SnapshotFailure) -> SnapshotCheckpoint {
         let snapshot = view.snapshot
         guard snapshot.point.index > 0 else {
             throw SnapshotFailure("the controller has applied nothing yet, so no snapshot is needed")
@@ -96,12 +96,12 @@ public final class ControllerSnapshots: SnapshotStore {
     }
 
     /// Does nothing: a transfer only reads its checkpoint.
-    public func sending(_ isUnderWay: Bool) {}
+    package func sending(_ isUnderWay: Bool) {}
 
     // MARK: from another member
 
     /// Validates the received files, and deletes them if they are unusable.
-    public func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
+    package func check(_ manifest: SnapshotManifest) throws(SnapshotFailure) {
         do throws(SnapshotFailure) {
             _ = try Self.received(manifest, in: folder)
         } catch {
@@ -130,7 +130,7 @@ public final class ControllerSnapshots: SnapshotStore {
     }
 
     /// Replaces the state, the membership and the log with a received snapshot.
-    public func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
+    package func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure) {
         try files.withLock { (_) throws(SnapshotFailure) in
             let snapshot = try Self.received(manifest, in: folder)
             try folder.decide(manifest)
@@ -141,7 +141,7 @@ public final class ControllerSnapshots: SnapshotStore {
     }
 
     /// Completes a snapshot installation that a crash interrupted. May be repeated.
-    public static func finishInstall(
+    package static func finishInstall(
         _ manifest: SnapshotManifest, log: SegmentedLog, membershipFile: MembershipFile, fileSystem: any FileSystem
     ) throws(SnapshotFailure) {
         let folder = folder(log.path, fileSystem)

@@ -1,12 +1,12 @@
 // The initial controller state of a restored cluster: all old topics on one new node. Groups, topics and producers
 // keep their ids, so ids in logs and stores keep their meaning.
-public import Cluster
+package import Cluster
 import Raft
 
 extension ControllerState {
     /// The same topics, settings and users in a cluster whose only member is `member`. Replicas come back as members
     /// are added, for every topic keeps its replication factor.
-    public func restored(on member: Member) -> ControllerState { restored(on: member, version: membership.version) }
+    package func restored(on member: Member) -> ControllerState { restored(on: member, version: membership.version) }
 
     /// - Parameter version: the least version of the members of the cluster and of each partition.
     package func restored(on member: Member, version: UInt64) -> ControllerState {

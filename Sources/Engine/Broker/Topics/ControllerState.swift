@@ -1,29 +1,29 @@
 // The controller's state as a value: members, users, topics and partition placement. Replicas that applied the same
 // commands have equal states. Whether a command creates partitions never depends on the membership, so group numbers
 // can be derived from the log alone.
-public import AccessControl
+package import AccessControl
 import Base
-public import Cluster
-public import Raft
+package import Cluster
+package import Raft
 
 /// The state of the controller. Its snapshots restore each stored property (ControllerSnapshot.swift).
-public struct ControllerState: Hashable, Sendable {
+package struct ControllerState: Hashable, Sendable {
     /// What one command changed.
-    public struct Change: Sendable {
+    package struct Change: Sendable {
         /// The new membership, if it changed.
-        public internal(set) var membership: ClusterMembership?
+        package internal(set) var membership: ClusterMembership?
         /// The feature level that the command announced, if any.
-        public internal(set) var featureLevel: UInt32?
+        package internal(set) var featureLevel: UInt32?
         /// The created or changed topics.
-        public internal(set) var topics: [TopicRecord] = []
+        package internal(set) var topics: [TopicRecord] = []
         /// The deleted topic, if any.
-        public internal(set) var deleted: TopicRecord?
+        package internal(set) var deleted: TopicRecord?
     }
 
     /// The cluster's desired membership.
-    public private(set) var membership: ClusterMembership
+    package private(set) var membership: ClusterMembership
     /// The feature level that all members support. It never decreases.
-    public private(set) var featureLevel: UInt32 = 0
+    package private(set) var featureLevel: UInt32 = 0
     private(set) var nextGroup = GroupID.firstPartition.rawValue
     /// The first producer id that is not reserved yet.
     private(set) var nextProducer: UInt64 = 1
@@ -33,10 +33,10 @@ public struct ControllerState: Hashable, Sendable {
     /// The rack of each node that reported one.
     private(set) var racks: [NodeID: String] = [:]
     /// The users and their roles.
-    public private(set) var access = AccessTable()
+    package private(set) var access = AccessTable()
 
     /// Creates the state before the first command, with the founding members.
-    public init(founders: [Member]) { membership = ClusterMembership(founders: founders) }
+    package init(founders: [Member]) { membership = ClusterMembership(founders: founders) }
 
     /// Creates a state from a snapshot's fields. No two topics may have the same id or name.
     init(
@@ -56,17 +56,17 @@ public struct ControllerState: Hashable, Sendable {
     }
 
     /// All topics, sorted by id.
-    public var records: [TopicRecord] { topics.values.sorted { $0.id < $1.id } }
+    package var records: [TopicRecord] { topics.values.sorted { $0.id < $1.id } }
     /// Returns the topic with this id, if any.
-    public func record(_ id: UInt64) -> TopicRecord? { topics[id] }
+    package func record(_ id: UInt64) -> TopicRecord? { topics[id] }
     /// Returns the topic with this name, if any.
-    public func record(named name: String) -> TopicRecord? { ids[name].flatMap { topics[$0] } }
+    package func record(named name: String) -> TopicRecord? { ids[name].flatMap { topics[$0] } }
     /// Whether this group number was ever assigned to a partition, including deleted ones.
-    public func hasNumbered(_ group: GroupID) -> Bool { group >= .firstPartition && group.rawValue < nextGroup }
+    package func hasNumbered(_ group: GroupID) -> Bool { group >= .firstPartition && group.rawValue < nextGroup }
     /// The number of partitions in all topics.
-    public var partitionCount: Int { topics.values.reduce(0) { $0 + $1.partitions.count } }
+    package var partitionCount: Int { topics.values.reduce(0) { $0 + $1.partitions.count } }
     /// Returns a node's rack; nil if it reported none.
-    public func rack(of node: NodeID) -> String? { racks[node] }
+    package func rack(of node: NodeID) -> String? { racks[node] }
     /// Replicas on the node that has most of them.
     var replicasOnFullestNode: Int {
         var everywhere = 0
@@ -81,7 +81,7 @@ public struct ControllerState: Hashable, Sendable {
     /// Carries out the command of the entry `index`.
     /// - Returns: the proposer's answer, the same on every replica, and what has changed. The answer is the first id
     ///   for ``TopicCommand/allocateProducers(count:)``, and else the index.
-    public mutating func apply(
+    package mutating func apply(
         _ command: ControllerCommand, at index: LogIndex
     ) -> (result: Result<UInt64, RequestError>, change: Change) {
         var change = Change()

@@ -1,35 +1,35 @@
 // A topic as the controller stores it: its partitions, their Raft groups and their nodes. Only ``ControllerState``
 // changes these values.
-public import Cluster
-public import Raft
+package import Cluster
+package import Raft
 
 /// The controller's record of one topic.
-public struct TopicRecord: Hashable, Sendable {
+package struct TopicRecord: Hashable, Sendable {
     /// The index of the controller entry that created the topic. A recreated topic gets a new id.
-    public let id: UInt64
+    package let id: UInt64
     /// The topic's name.
-    public let name: String
+    package let name: String
     /// The desired replicas per partition, if the cluster has enough voters; 0: one on every member.
-    public internal(set) var replicationFactor: UInt32
+    package internal(set) var replicationFactor: UInt32
     /// The topic's settings.
-    public internal(set) var settings: TopicSettings
+    package internal(set) var settings: TopicSettings
     /// The partitions, ordered by number.
-    public internal(set) var partitions: [PartitionRecord]
+    package internal(set) var partitions: [PartitionRecord]
     /// Whether file names include the group number, so that a recreated topic never finds its predecessor's files.
     /// False for topics from before feature level 2.
-    public let hasNumberedFiles: Bool
+    package let hasNumberedFiles: Bool
     /// Whether a missing `retention.ms` means a week. This follows from the feature level, and is not stored.
     var defaultsToAWeek: Bool = false
 
     /// The internal topic whose partitions coordinate consumer groups.
-    public static let consumerGroups = "__consumer_groups"
+    package static let consumerGroups = "__consumer_groups"
     /// Whether this is the consumer groups' topic, which holds no records and is not listed.
-    public var isInternal: Bool { name == Self.consumerGroups }
+    package var isInternal: Bool { name == Self.consumerGroups }
 
     /// The number of partitions.
-    public var partitionCount: UInt32 { UInt32(partitions.count) }
+    package var partitionCount: UInt32 { UInt32(partitions.count) }
     /// Every member holds every partition.
-    public var isEverywhere: Bool { replicationFactor == 0 }
+    package var isEverywhere: Bool { replicationFactor == 0 }
 
     /// The settings that apply. A missing `retention.ms` has meant no limit before feature level 2, and a week from
     /// there to level 9. This is not stored: older members must hold the same state.
@@ -48,17 +48,17 @@ public struct TopicRecord: Hashable, Sendable {
     }
 
     /// Returns a partition's Raft group; nil if there is no such partition.
-    public func group(of partition: UInt32) -> GroupID? {
+    package func group(of partition: UInt32) -> GroupID? {
         partition < partitions.count ? partitions[Int(partition)].group : nil
     }
 
     /// Whether a node has a replica of a partition, or still has to keep one.
-    public func isHeld(_ partition: UInt32, by node: NodeID) -> Bool {
+    package func isHeld(_ partition: UInt32, by node: NodeID) -> Bool {
         isEverywhere || partition < partitions.count && partitions[Int(partition)].isHeld(by: node)
     }
 
     /// Returns a partition's desired membership; nil if it is on every member or does not exist.
-    public func target(of partition: UInt32) -> GroupTarget? {
+    package func target(of partition: UInt32) -> GroupTarget? {
         guard !isEverywhere, partition < partitions.count else { return nil }
         let record = partitions[Int(partition)]
         var target = GroupTarget(
@@ -70,22 +70,22 @@ public struct TopicRecord: Hashable, Sendable {
 }
 
 /// The controller's record of one partition.
-public struct PartitionRecord: Hashable, Sendable {
+package struct PartitionRecord: Hashable, Sendable {
     /// The Raft group that replicates the partition.
-    public let group: GroupID
+    package let group: GroupID
     /// The nodes that should hold a replica, the preferred leader first. Empty if every member holds one.
-    public internal(set) var replicas: [NodeID]
+    package internal(set) var replicas: [NodeID]
     /// The nodes that keep their replica until the group has removed them.
-    public internal(set) var leaving: [NodeID] = []
+    package internal(set) var leaving: [NodeID] = []
     /// The nodes that have held a replica since the partition was created.
     ///
     /// Any other node may have deleted an earlier replica and forgotten its votes, so it can't vote until it has caught
     /// up.
-    public internal(set) var founders: [NodeID]
+    package internal(set) var founders: [NodeID]
     /// The index of the controller entry that last placed the partition.
-    public internal(set) var version: UInt64
+    package internal(set) var version: UInt64
     /// The members with which the group began.
-    public let initial: GroupMembership
+    package let initial: GroupMembership
     /// The replicas before the move that is under way; empty without one, or if it began before feature level 9.
     package internal(set) var origin: [NodeID] = []
 
@@ -93,7 +93,7 @@ public struct PartitionRecord: Hashable, Sendable {
     package var isMoving: Bool { !origin.isEmpty || !leaving.isEmpty }
 
     /// Whether a node should hold a replica or is still leaving.
-    public func isHeld(by node: NodeID) -> Bool { replicas.contains(node) || leaving.contains(node) }
+    package func isHeld(by node: NodeID) -> Bool { replicas.contains(node) || leaving.contains(node) }
 
     /// Reassigns the partition. Former holders keep their replicas until the group has removed them.
     mutating func move(to next: [NodeID], at index: LogIndex, keepsOrigin: Bool) {

@@ -6,7 +6,7 @@ import SegmentedLog
 
 extension TopicSettings {
     /// One setting; the raw value is its number in the controller's log and never changes.
-    public enum Key: UInt8, CaseIterable, Hashable, Sendable {
+    package enum Key: UInt8, CaseIterable, Hashable, Sendable {
         /// `retention.ms`: the age at which segments are removed.
         case retentionMilliseconds = 1
         /// `retention.bytes`: the partition size beyond which the oldest segments are removed.
@@ -87,7 +87,7 @@ extension TopicSettings {
         case restoreTime = 39
 
         /// The setting's name, such as `retention.ms`.
-        public var name: String { definition.name }
+        package var name: String { definition.name }
     }
 }
 

@@ -1,11 +1,11 @@
 // The settings of a topic, under Kafka's names. Only explicit values are stored, as numbers; the others use their
 // defaults. A setting that this version does not know makes a command unreadable.
 import Base
-public import Cluster
+package import Cluster
 import Records
 
 /// When the records of a topic reach the disks. The raw value is its number in the controller's log and never changes.
-public enum FlushPolicy: UInt64, CaseIterable, Hashable, Sendable {
+package enum FlushPolicy: UInt64, CaseIterable, Hashable, Sendable {
     /// Records are synced before they are committed, unless the node runs with a weaker durability.
     case sync = 0
     /// Records are synced once a second.
@@ -14,18 +14,18 @@ public enum FlushPolicy: UInt64, CaseIterable, Hashable, Sendable {
     case os = 2
 
     /// The value's name in topic settings.
-    public var name: String { "\(self)" }
+    package var name: String { "\(self)" }
 }
 
 /// The settings of one topic. Only explicitly set values are stored.
-public struct TopicSettings: Hashable, Sendable {
+package struct TopicSettings: Hashable, Sendable {
     /// The stored value for -1. It and all larger ones mean "no limit".
     static let unlimited: UInt64 = 1 << 62
     static let deleteRetentionMillisecondsDefault: UInt64 = 24 * 3600 * 1000
     /// The `retention.ms` of a topic that set none before feature level 10: a week. Later topics have no limit.
-    public static let retentionMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
+    package static let retentionMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
     /// A segment that is not full is closed after a week, so that retention also works for quiet topics.
-    public static let segmentMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
+    package static let segmentMillisecondsDefault: UInt64 = 7 * 24 * 3600 * 1000
 
     /// Other values of `segment.bytes` count as the nearest of these.
     static let segmentBytesInForce: ClosedRange<UInt64> = 64 * 1024...1 << 30
@@ -37,29 +37,29 @@ public struct TopicSettings: Hashable, Sendable {
     private var defaultBatchBytes: Int = BrokerLimits.batchBytesMax
 
     /// Creates settings with all defaults.
-    public init() {}
+    package init() {}
 
     /// A setting's value; nil where the default holds.
-    public subscript(key: Key) -> UInt64? { values[key] }
+    package subscript(key: Key) -> UInt64? { values[key] }
 
     /// How old the newest record of a segment may get, in milliseconds; nil: any age.
-    public var retentionMilliseconds: UInt64? {
+    package var retentionMilliseconds: UInt64? {
         let value = values[.retentionMilliseconds] ?? Self.unlimited
         return value >= Self.unlimited || keepsAll ? nil : value
     }
     /// The bytes that a partition keeps at least when old segments are removed for size; nil: no limit.
-    public var retentionBytes: UInt64? {
+    package var retentionBytes: UInt64? {
         values[.retentionBytes].flatMap { $0 >= Self.unlimited || keepsAll ? nil : $0 }
     }
     /// The size at which a new segment starts; nil for the default.
-    public var segmentBytes: UInt64? { values[.segmentBytes].map(Self.segmentBytesInForce.nearest) }
+    package var segmentBytes: UInt64? { values[.segmentBytes].map(Self.segmentBytesInForce.nearest) }
     /// How old the first record of a segment may get before another segment is begun, in milliseconds; nil: any age.
-    public var segmentMilliseconds: UInt64? {
+    package var segmentMilliseconds: UInt64? {
         let value = values[.segmentMilliseconds] ?? Self.segmentMillisecondsDefault
         return value >= Self.unlimited ? nil : value
     }
     /// The maximum size of a record batch.
-    public var maxMessageBytes: Int {
+    package var maxMessageBytes: Int {
         min(values[.maxMessageBytes].map { Int(clamping: $0) } ?? defaultBatchBytes, BrokerLimits.raisedBatchBytesMax)
     }
 
@@ -83,7 +83,7 @@ public struct TopicSettings: Hashable, Sendable {
     }
 
     /// When records reach the disks.
-    public var flush: FlushPolicy { values[.flush].flatMap(FlushPolicy.init(rawValue:)) ?? .sync }
+    package var flush: FlushPolicy { values[.flush].flatMap(FlushPolicy.init(rawValue:)) ?? .sync }
 
     /// Whether each key keeps only its newest record.
     package var compacts: Bool { values[.cleanupPolicy] ?? 0 != 0 && !keepsAll }
@@ -101,14 +101,14 @@ public struct TopicSettings: Hashable, Sendable {
     var codec: RecordCodec? { values[.compressionType].flatMap { RecordCodec(rawValue: Int($0) - 1) } }
 
     /// The explicitly set values, as names and text.
-    public var described: [(name: String, value: String)] {
+    package var described: [(name: String, value: String)] {
         Key.allCases.compactMap { key in
             values[key].map { (key.name, key.text($0)) }
         }
     }
 
     /// What `Server topics` prints: the settings that were given, and the defaults that matter for such a topic.
-    public var effective: [(name: String, value: String, isDefault: Bool)] {
+    package var effective: [(name: String, value: String, isDefault: Bool)] {
         Key.allCases.filter {
             $0.rawValue <= Key.cleanupPolicy.rawValue || values[$0] != nil || compacts && $0.tunesCleaning
         }
@@ -148,17 +148,17 @@ public struct TopicSettings: Hashable, Sendable {
     package func applying(_ changes: [Change]) -> TopicSettings { changes.reduce(into: self) { $0.apply($1) } }
 
     /// Carries out one change.
-    public mutating func apply(_ change: Change) { values[change.key] = change.value }
+    package mutating func apply(_ change: Change) { values[change.key] = change.value }
 
     /// Sets one setting, or resets it to its default.
-    public struct Change: Hashable, Sendable {
+    package struct Change: Hashable, Sendable {
         /// The setting to change.
-        public var key: Key
+        package var key: Key
         /// The new value; nil resets it to the default.
-        public var value: UInt64?
+        package var value: UInt64?
 
         /// Creates a change without validating the value.
-        public init(_ key: Key, _ value: UInt64?) {
+        package init(_ key: Key, _ value: UInt64?) {
             self.key = key
             self.value = value
         }
@@ -167,7 +167,7 @@ public struct TopicSettings: Hashable, Sendable {
         ///
         /// The text is as Kafka takes it, or empty for the default.
         /// - Throws: `invalidSetting`, which names the setting and what it takes.
-        public init(name: String, value text: String) throws(RequestError) {
+        package init(name: String, value text: String) throws(RequestError) {
             guard let key = Key.allCases.first(where: { $0.name == name }) else { throw Self.unknown(name) }
             self.key = key
             if !text.isEmpty { value = try key.value(of: text) }

@@ -2,12 +2,12 @@
 // runs of inserts. A group runs at most one task at a time, so its entries stay in order.
 
 /// Entries for a worker thread to apply.
-public struct ApplyTask: @unchecked Sendable {
+package struct ApplyTask: @unchecked Sendable {
     // Unchecked: the group hands its machine over with the task, and applies nothing itself until the outcome is back.
     private let machine: any StateMachine
     private let entries: [CommittedEntry]
     /// The group that the entries belong to.
-    public let group: GroupID
+    package let group: GroupID
 
     init(group: GroupID, machine: any StateMachine, entries: [CommittedEntry]) {
         self.group = group
@@ -16,7 +16,7 @@ public struct ApplyTask: @unchecked Sendable {
     }
 
     /// Applies the entries. Blocks; call it on a thread that may.
-    public func perform() -> ApplyOutcome {
+    package func perform() -> ApplyOutcome {
         var outcome = ApplyOutcome(group: group)
         // If the store falls behind during the task, stop: the host decides whether the other entries may wait. If the
         // store was behind at the start, the host has already decided that they may not.
@@ -42,9 +42,9 @@ public struct ApplyTask: @unchecked Sendable {
 }
 
 /// The result of an ``ApplyTask``.
-public struct ApplyOutcome: Sendable {
+package struct ApplyOutcome: Sendable {
     /// The group that submitted the task.
-    public let group: GroupID
+    package let group: GroupID
     /// The applied entries in log order. The task's last ones are missing if it has failed, or if the store is behind.
     fileprivate(set) var applied: [AppliedEntry] = []
     fileprivate(set) var writeDelay: UInt64 = 0

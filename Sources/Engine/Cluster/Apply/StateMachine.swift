@@ -1,22 +1,22 @@
 // The interface between replicated state and its host. Committed entries are applied in log order by one thread at a
 // time: the host's thread or a worker. A machine must be deterministic (no clock, randomness or hash order), so that
 // replicas stay equal.
-public import Raft
-public import SegmentedLog
+package import Raft
+package import SegmentedLog
 
 /// A committed entry on its way into a state machine.
-public struct CommittedEntry {
+package struct CommittedEntry {
     /// The entry's log index.
-    public var index: LogIndex
+    package var index: LogIndex
     /// The term of the leader that proposed it.
-    public var term: Term
+    package var term: Term
     /// The header of the entry's frame.
-    public var header: FrameHeader
+    package var header: FrameHeader
     /// The command, or the records.
-    public var payload: ArraySlice<UInt8>
+    package var payload: ArraySlice<UInt8>
 
     /// Creates an entry from a log frame.
-    public init(header: FrameHeader, payload: ArraySlice<UInt8>) {
+    package init(header: FrameHeader, payload: ArraySlice<UInt8>) {
         index = header.index
         term = header.term
         self.header = header
@@ -25,16 +25,16 @@ public struct CommittedEntry {
 }
 
 /// The place in the log that a command gets when it is proposed.
-public struct LogPlace: Hashable, Sendable {
+package struct LogPlace: Hashable, Sendable {
     /// The index of the entry that will hold the command.
-    public var index: LogIndex
+    package var index: LogIndex
     /// The term of the proposing leader.
-    public var term: Term
+    package var term: Term
     /// The offset of the command's first record, in logs that hold records.
-    public var baseOffset: UInt64
+    package var baseOffset: UInt64
 
     /// The place of an entry that is about to be proposed.
-    public init(index: LogIndex, term: Term, baseOffset: UInt64) {
+    package init(index: LogIndex, term: Term, baseOffset: UInt64) {
         self.index = index
         self.term = term
         self.baseOffset = baseOffset
@@ -42,7 +42,7 @@ public struct LogPlace: Hashable, Sendable {
 }
 
 /// A state machine's decision about a command that the leader is about to propose.
-public enum Admission: Sendable {
+package enum Admission: Sendable {
     /// Append the command to the log.
     case propose
     /// Answer at once without proposing. The answer must be valid no matter which node leads.
@@ -63,7 +63,7 @@ public enum Admission: Sendable {
 /// ``grows(by:)``, ``admit(_:at:)``, ``withdraw(from:)``, ``join(_:)``, ``answerCount(of:)``,
 /// ``stamp(_:baseOffset:term:)``, ``recordCount(of:)``, ``needsBackpressure``, ``startOffset``, ``discard(before:)``,
 /// ``frameKind``, ``replay`` and ``snapshotStore``.
-public protocol StateMachine: AnyObject {
+package protocol StateMachine: AnyObject {
     /// The kind of frame that its commands travel in.
     var frameKind: FrameKind { get }
 
@@ -159,7 +159,7 @@ public protocol StateMachine: AnyObject {
 }
 
 /// The entries that a state machine needs from the log after a restart.
-public enum ReplayMode: Sendable {
+package enum ReplayMode: Sendable {
     /// The machine applies every committed entry.
     case everyEntry
     /// The machine needs only the last committed entry, because the log itself is its data.
@@ -167,16 +167,16 @@ public enum ReplayMode: Sendable {
 }
 
 /// An error after which a state machine can't continue.
-public struct StateMachineFailure: Error, Sendable, CustomStringConvertible {
+package struct StateMachineFailure: Error, Sendable, CustomStringConvertible {
     /// What happened, and what to do.
-    public var description: String
+    package var description: String
     /// Whether only its group goes out of service, or the node's storage failed, which ends the node.
-    public var scope: FailureScope
+    package var scope: FailureScope
     /// Whether the entry has changed nothing, so that it may be applied again.
     private(set) var isRepeatable: Bool = false
 
     /// A failure; without a scope it ends the node.
-    public init(_ description: String, scope: FailureScope = .node) {
+    package init(_ description: String, scope: FailureScope = .node) {
         self.description = description
         self.scope = scope
     }
@@ -191,49 +191,49 @@ public struct StateMachineFailure: Error, Sendable, CustomStringConvertible {
 /// Default implementations.
 extension StateMachine {
     /// By default, replay visits every entry.
-    public var replay: ReplayMode { .everyEntry }
+    package var replay: ReplayMode { .everyEntry }
     /// By default, the host's thread applies every entry.
-    public func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool { true }
+    package func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool { true }
     /// By default, every command is valid.
-    public func validate(_ payload: [UInt8]) -> RequestError? { nil }
+    package func validate(_ payload: [UInt8]) -> RequestError? { nil }
     /// By default, no command counts as storing data.
-    public func grows(by payload: [UInt8]) -> Bool { false }
+    package func grows(by payload: [UInt8]) -> Bool { false }
     /// By default, every command is proposed.
-    public func admit(_ payload: [UInt8], at place: LogPlace) -> Admission { .propose }
+    package func admit(_ payload: [UInt8], at place: LogPlace) -> Admission { .propose }
     /// Does nothing by default.
-    public func withdraw(from index: LogIndex) {}
+    package func withdraw(from index: LogIndex) {}
     /// By default, each command gets its own entry.
-    public func join(_ commands: [[UInt8]]) -> [UInt8]? { nil }
+    package func join(_ commands: [[UInt8]]) -> [UInt8]? { nil }
     /// By default, each command gets one answer.
-    public func answerCount(of payload: [UInt8]) -> UInt32 { 1 }
+    package func answerCount(of payload: [UInt8]) -> UInt32 { 1 }
     /// By default, the payload stays unchanged.
-    public func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: Term) {}
+    package func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: Term) {}
     /// By default, commands hold no records.
-    public func recordCount(of payload: [UInt8]) -> UInt32 { 0 }
+    package func recordCount(of payload: [UInt8]) -> UInt32 { 0 }
     /// By default, the answers follow from the entry's result.
-    public var answers: [Result<UInt64, RequestError>] { [] }
+    package var answers: [Result<UInt64, RequestError>] { [] }
     /// By default, answers have no bytes.
-    public var answerBytes: [[UInt8]] { [] }
+    package var answerBytes: [[UInt8]] { [] }
     /// By default, only advances the machine's position.
-    public func observe(_ entry: CommittedEntry) { advance(to: entry.header) }
+    package func observe(_ entry: CommittedEntry) { advance(to: entry.header) }
     /// Does nothing by default.
-    public func advance(to header: FrameHeader) {}
+    package func advance(to header: FrameHeader) {}
     /// By default, followers learn of each commit at once.
-    public var isReadOnFollowers: Bool { true }
+    package var isReadOnFollowers: Bool { true }
     /// By default, no record is ever removed.
-    public var startOffset: UInt64 { 0 }
+    package var startOffset: UInt64 { 0 }
     /// Does nothing by default.
-    public func discard(before offset: UInt64) {}
+    package func discard(before offset: UInt64) {}
     /// Does nothing by default.
-    public func didApply(through index: LogIndex) {}
+    package func didApply(through index: LogIndex) {}
     /// By default, the machine never blocks proposals.
-    public var needsBackpressure: Bool { false }
+    package var needsBackpressure: Bool { false }
     /// By default, writers are never throttled.
-    public func takeWriteDelay() -> UInt64 { 0 }
+    package func takeWriteDelay() -> UInt64 { 0 }
     /// By default, the machine has no files to send.
-    public var snapshotStore: (any SnapshotStore)? { nil }
+    package var snapshotStore: (any SnapshotStore)? { nil }
     /// Does nothing by default.
-    public func didInstallSnapshot(through index: LogIndex) {}
+    package func didInstallSnapshot(through index: LogIndex) {}
 }
 
 /// A state machine whose stamp keeps a command's size. It stamps the command in its frame, which saves a copy.

@@ -1,31 +1,31 @@
 // The visible state of a group, copied out of the host's thread whenever it changes.
-public import Raft
+package import Raft
 
 /// The state of one group's replica on this node.
-public struct GroupStatus: Hashable, Sendable {
+package struct GroupStatus: Hashable, Sendable {
     /// This node's role in the group.
-    public var role: Role
+    package var role: Role
     /// The current term.
-    public var term: Term
+    package var term: Term
     /// The leader, or nil if none is known.
-    public var leader: NodeID?
+    package var leader: NodeID?
     /// The newest entry that this node knows to be committed and may apply.
-    public var commitIndex: LogIndex
+    package var commitIndex: LogIndex
     /// The newest entry that the state machine has applied.
-    public var appliedIndex: LogIndex
+    package var appliedIndex: LogIndex
     /// The newest entry in the log.
-    public var lastIndex: LogIndex
+    package var lastIndex: LogIndex
     /// The oldest entry that the log still holds. A follower that needs an earlier one gets a snapshot.
-    public var firstIndex: LogIndex
+    package var firstIndex: LogIndex
     /// Bytes of entries held in memory.
-    public var tailBytes: Int
+    package var tailBytes: Int
     /// Whether the replica has been behind its leader for so long that other nodes should serve its readers.
     package var isBehind: Bool = false
     /// Whether the replica's files are damaged, and it waits to be rebuilt.
     package var isDamaged: Bool = false
 
     /// Creates a status from its fields.
-    public init(
+    package init(
         role: Role, term: Term, leader: NodeID?, commitIndex: LogIndex, appliedIndex: LogIndex, lastIndex: LogIndex,
         firstIndex: LogIndex, tailBytes: Int = 0
     ) {

@@ -3,14 +3,14 @@
 import Synchronization
 
 /// A number that any thread may read and set.
-public final class AdjustableLimit: Sendable {
+package final class AdjustableLimit: Sendable {
     private let stored: Atomic<UInt64>
 
     /// Creates a limit with an initial value.
-    public init(_ value: UInt64) { stored = Atomic(value) }
+    package init(_ value: UInt64) { stored = Atomic(value) }
 
     /// The current value of the limit.
-    public var value: UInt64 {
+    package var value: UInt64 {
         get { stored.load(ordering: .relaxed) }
         set { stored.store(newValue, ordering: .relaxed) }
     }

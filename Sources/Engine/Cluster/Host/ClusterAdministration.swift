@@ -1,19 +1,19 @@
 // Operator requests: list, add and remove members, change roles, transfer leadership. Any node accepts them. A
 // membership change is a controller command, which every node applies.
-public import Raft
+package import Raft
 
 /// The leader and members of one group, as one node sees them.
-public struct GroupOverview: Hashable, Sendable {
+package struct GroupOverview: Hashable, Sendable {
     /// The group.
-    public var group: GroupID
+    package var group: GroupID
     /// The leader, or nil if none is known.
-    public var leader: NodeID?
+    package var leader: NodeID?
     /// The newest term that is known here.
-    public var term: Term
+    package var term: Term
     /// The group's voters and learners.
-    public var configuration: Configuration
+    package var configuration: Configuration
     /// Describes a group.
-    public init(group: GroupID, leader: NodeID?, term: Term, configuration: Configuration) {
+    package init(group: GroupID, leader: NodeID?, term: Term, configuration: Configuration) {
         self.group = group
         self.leader = leader
         self.term = term
@@ -22,25 +22,25 @@ public struct GroupOverview: Hashable, Sendable {
 }
 
 /// The cluster as one node sees it.
-public struct ClusterOverview: Hashable, Sendable {
+package struct ClusterOverview: Hashable, Sendable {
     /// The cluster's id, which is fixed when the cluster forms.
-    public var clusterID: String
+    package var clusterID: String
     /// The current and removed members, with their addresses.
-    public var membership: ClusterMembership
+    package var membership: ClusterMembership
     /// The groups, sorted by id.
-    public var groups: [GroupOverview]
+    package var groups: [GroupOverview]
     /// Groups that are out of service on the node that answers.
-    public var outages: [GroupOutage]
+    package var outages: [GroupOutage]
     /// The members in recent contact with the answering node, including itself.
-    public var heard: Set<NodeID>
+    package var heard: Set<NodeID>
     /// Members whose disks are nearly full.
-    public var lackingRoom: Set<NodeID>
+    package var lackingRoom: Set<NodeID>
     /// The cluster's feature level; see ``FeatureLevel``.
-    public var featureLevel: UInt32
+    package var featureLevel: UInt32
     /// The feature level that each member supports. Omits members without contact since the answering node started.
-    public var supportedLevels: [NodeID: UInt32]
+    package var supportedLevels: [NodeID: UInt32]
     /// Describes the cluster.
-    public init(
+    package init(
         clusterID: String, membership: ClusterMembership, groups: [GroupOverview], outages: [GroupOutage] = [],
         heard: Set<NodeID> = [], lackingRoom: Set<NodeID> = [], featureLevel: UInt32 = 0,
         supportedLevels: [NodeID: UInt32] = [:]
@@ -57,7 +57,7 @@ public struct ClusterOverview: Hashable, Sendable {
 }
 
 /// Administrative operations on a cluster, available at any node.
-public protocol ClusterAdministration: AnyObject, Sendable {
+package protocol ClusterAdministration: AnyObject, Sendable {
     /// Reports the cluster as this node sees it.
     func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void)
 

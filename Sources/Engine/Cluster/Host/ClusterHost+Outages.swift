@@ -5,10 +5,10 @@ import Raft
 
 extension ClusterHost {
     /// Nanoseconds before the first attempt to reopen a group. The delay doubles up to ``ClusterHost/reopenDelayMax``.
-    public static let reopenDelayMin: UInt64 = 1_000_000_000
+    package static let reopenDelayMin: UInt64 = 1_000_000_000
     /// The longest delay between attempts to reopen a group, in nanoseconds. Until the group is open, its requests fail
     /// as unavailable, with the reason.
-    public static let reopenDelayMax: UInt64 = 60_000_000_000
+    package static let reopenDelayMax: UInt64 = 60_000_000_000
 
     /// Takes a group out of service on this node and answers its requests with the reason from now on. Call it on the
     /// host's thread, for a group that runs and for one that could not be opened.
@@ -19,7 +19,7 @@ extension ClusterHost {
     ///   - reason: a message that says what happened and what to do.
     ///   - retry: called later on the host's thread; nil means no retry. It opens the group on another thread, then
     ///     calls ``addGroup(_:log:hardStateFile:hardState:history:machine:durability:)`` or this method.
-    public func setUnavailable(
+    package func setUnavailable(
         _ id: GroupID, named name: String? = nil, because reason: String, retry: (@Sendable () -> Void)? = nil
     ) {
         setUnavailable(id, named: name, because: reason, retry: retry, closed: nil)
@@ -42,7 +42,7 @@ extension ClusterHost {
     }
 
     /// All groups that are out of service on this node, by number.
-    public var allOutages: [GroupOutage] { groups.outages.all }
+    package var allOutages: [GroupOutage] { groups.outages.all }
 
     /// Handles the failure of a running group: takes the group out of service or stops the node, depending on `scope`.
     package func fail(_ id: GroupID, _ reason: String, _ scope: FailureScope) {
@@ -77,7 +77,7 @@ extension ClusterHost {
 
     /// Handles a read of a group's files that has failed. The files are checked, and the replica serves the readable
     /// part until it is repaired. Call it on the host's thread.
-    public func noteDamage(of id: GroupID, _ reason: String) {
+    package func noteDamage(of id: GroupID, _ reason: String) {
         if let group = groups[id] { diagnosis.suspect(group, because: reason) }
     }
 
@@ -113,7 +113,7 @@ extension ClusterHost {
     ///
     /// Queued proposals fail with `refusal`, proposed ones as unknown, and reads as unavailable. `done` runs on the
     /// host's thread once the group's log writes, apply task and snapshot tasks have finished.
-    public func close(_ id: GroupID, refusal: RequestError, done: @escaping () -> Void) {
+    package func close(_ id: GroupID, refusal: RequestError, done: @escaping () -> Void) {
         groups.endOutage(of: id)
         router.parked.drain(of: id).fail(refusal)
         if let group = groups[id] {
@@ -134,7 +134,7 @@ extension ClusterHost {
 
 extension GroupOutage {
     /// The error for requests to the group on this node. Nothing was applied, and another node may serve the request.
-    public var error: RequestError {
+    package var error: RequestError {
         .unavailable("\(name) is out of service on this node: \(reason)")
     }
 }

@@ -10,7 +10,7 @@ extension ClusterHost {
     /// - Parameter clock: the time in nanoseconds. It is read once, after the inbox is drained, so a lease that holds
     ///   at that time covers every read of this turn.
     /// - Returns: the time at which the next turn is due, unless an event arrives earlier.
-    public func poll(now clock: @autoclosure () -> UInt64) -> UInt64 {
+    package func poll(now clock: @autoclosure () -> UInt64) -> UInt64 {
         inbox.drain(into: &events)
         context.beginTurn(at: clock())
         guard failure == nil else { return now + settings.tickInterval }

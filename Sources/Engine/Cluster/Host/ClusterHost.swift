@@ -5,56 +5,56 @@
 // The host's state belongs to its parts, which are listed below. A part calls only the parts before it in that list,
 // and never the host. The host decides in which order they act, and offers them to the rest of the node.
 import Base
-public import FileIO
-public import Raft
-public import SegmentedLog
+package import FileIO
+package import Raft
+package import SegmentedLog
 import Synchronization
 
 /// Runs the Raft groups of one node. Confined to one thread; other threads talk to it through ``inbox``.
-public final class ClusterHost: HostPart {
+package final class ClusterHost: HostPart {
     /// A host's timeouts and limits. Times are in nanoseconds.
-    public struct Settings: Sendable {
+    package struct Settings: Sendable {
         /// Length of one Raft tick.
-        public var tickInterval: UInt64 = 10_000_000
+        package var tickInterval: UInt64 = 10_000_000
         /// How long a client's request may stay unanswered, in nanoseconds. Then it fails as unavailable, or as unknown
         /// if it may be in the log. This also bounds a stale read that waits for entries to be applied.
         ///
         /// It must stay below the 5 s after which redis-py and go-redis send a command again.
-        public var requestTimeout: UInt64 = 4_000_000_000
+        package var requestTimeout: UInt64 = 4_000_000_000
         /// The maximum number of proposals that wait for a leader. One more is refused as unavailable.
-        public var parkedMax = 16_384
+        package var parkedMax = 16_384
         /// The maximum bytes of the proposals that wait for a leader. A proposal beyond them is refused as unavailable.
-        public var parkedBytesMax = 64 * 1024 * 1024
+        package var parkedBytesMax = 64 * 1024 * 1024
         /// How long one operation on the log's disk may take before this node resigns its leaderships.
-        public var storageStallLimit = AdjustableLimit(500_000_000)
+        package var storageStallLimit = AdjustableLimit(500_000_000)
         /// How long the store's maintenance may block writers without progress before this node reports itself
         /// unhealthy and resigns its leaderships.
-        public var maintenanceStallLimit: UInt64 = 5_000_000_000
+        package var maintenanceStallLimit: UInt64 = 5_000_000_000
         /// The settings of every group's Raft core; times are in ticks.
-        public var raft = RaftCore.Settings()
+        package var raft = RaftCore.Settings()
         /// How snapshots are made and sent.
-        public var snapshots = SnapshotSettings()
+        package var snapshots = SnapshotSettings()
         /// How far this node lets the cluster's feature level rise.
-        public var featureLevel = FeatureLevel.supported
+        package var featureLevel = FeatureLevel.supported
         /// The node's Unix time, which the host compares with that of its peers; with nil it compares none.
         package var clock: AgreedClock?
         /// Creates the default settings.
-        public init() { raft.quiesceTicks = 100 }
+        package init() { raft.quiesceTicks = 100 }
     }
 
     /// The queue through which other threads reach the host.
-    public let inbox: HostInbox
+    package let inbox: HostInbox
     /// This node.
-    public let member: Member
+    package let member: Member
     /// The cluster's members. Any thread may read them.
-    public let members: MembershipTable
+    package let members: MembershipTable
     /// The reason why the node's storage can no longer be trusted. Once it is set, the process must stop (fsync is
     /// never retried).
-    public private(set) var failure: String?
+    package private(set) var failure: String?
     /// Called on the host's thread with each desired membership that knows this node, including replayed ones.
-    public var membershipObserver: (ClusterMembership) -> Void = { _ in }
+    package var membershipObserver: (ClusterMembership) -> Void = { _ in }
     /// Called once when this node has been removed and should stop.
-    public var departed: () -> Void = {}
+    package var departed: () -> Void = {}
     let observer: @Sendable (GroupID, GroupStatus) -> Void
     private var seed: UInt64
 
@@ -86,9 +86,9 @@ public final class ClusterHost: HostPart {
     let recoveries: RecoveryWatch
 
     /// The snapshot counters, summed over all groups.
-    public var snapshotCounters: SnapshotCounters { context.snapshotCounters }
+    package var snapshotCounters: SnapshotCounters { context.snapshotCounters }
     /// Where this node reports trouble.
-    public var diagnostics: Diagnostics { context.diagnostics }
+    package var diagnostics: Diagnostics { context.diagnostics }
 
     /// Creates a host without groups.
     /// - Parameters:
@@ -100,7 +100,7 @@ public final class ClusterHost: HostPart {
     ///   - inbox: the queue of events from other threads.
     ///   - environment: performs disk and network I/O.
     ///   - observer: called on the host's thread when a group's status changes.
-    public init(
+    package init(
         member: Member, members: MembershipTable, founders: [Member], settings: Settings, seed: UInt64,
         inbox: HostInbox, environment: any HostEnvironment, observer: @escaping @Sendable (GroupID, GroupStatus) -> Void
     ) {
@@ -151,7 +151,7 @@ public final class ClusterHost: HostPart {
     ///   - leaderObserver: called when a peer announces that it leads a group, even one without a replica here.
     ///   - targetsReached: called with the groups led here that have reached their targets, until the targets list no
     ///     leaving nodes.
-    public func connect(
+    package func connect(
         nameOfGroup: @escaping (GroupID) -> String,
         reopen: @escaping (GroupID, _ damage: String?) -> (@Sendable () -> Void)?,
         outageObserver: @escaping (GroupID, GroupOutage?) -> Void,
@@ -188,12 +188,12 @@ public final class ClusterHost: HostPart {
     package func lookUpLeaders(by lookup: @escaping (GroupID) -> NodeID?) { context.callbacks.leaderOf = lookup }
 
     /// Calls `body` on the host's thread after a delay. Call it on the host's thread.
-    public func after(_ nanoseconds: UInt64, _ body: @escaping () -> Void) { context.after(nanoseconds, body) }
+    package func after(_ nanoseconds: UInt64, _ body: @escaping () -> Void) { context.after(nanoseconds, body) }
 
     // MARK: groups
 
     /// Starts a group over an opened log. Opening blocks, so the caller does it before, on a thread that may.
-    public func addGroup(
+    package func addGroup(
         _ id: GroupID, log: SegmentedLog, hardStateFile: HardStateFile, hardState: HardState,
         history: MembershipHistory, machine: any StateMachine, durability: WriteDurability
     ) {
@@ -216,23 +216,25 @@ public final class ClusterHost: HostPart {
     package func logEnd(of id: GroupID) -> SnapshotPoint? { groups[id]?.core.lastEverHeld }
 
     /// Whether the group runs here.
-    public func hasGroup(_ id: GroupID) -> Bool { groups[id] != nil }
+    package func hasGroup(_ id: GroupID) -> Bool { groups[id] != nil }
 
     /// Tells the trimmer that a log's newest segment was closed and may now be deleted. Call it on the host's thread.
-    public func noteSegmentClosed(of id: GroupID) { groups[id]?.snapshots?.wake() }
+    package func noteSegmentClosed(of id: GroupID) { groups[id]?.snapshots?.wake() }
 
     /// The log of a group on this node.
-    public func log(of id: GroupID) -> SegmentedLog? { groups[id]?.log.file }
+    package func log(of id: GroupID) -> SegmentedLog? { groups[id]?.log.file }
 
     /// The files of a group's state; nil when the group is not on this node, or has none.
-    public func snapshotStore(of id: GroupID) -> (any SnapshotStore)? { groups[id]?.machine.snapshotStore }
+    package func snapshotStore(of id: GroupID) -> (any SnapshotStore)? { groups[id]?.machine.snapshotStore }
 
     /// Sets how durable a group's new entries must be before this node acknowledges them. Call it on the host's thread.
-    public func setDurability(_ durability: WriteDurability, of id: GroupID) { groups[id]?.log.durability = durability }
+    package func setDurability(_ durability: WriteDurability, of id: GroupID) {
+        groups[id]?.log.durability = durability
+    }
 
     /// Runs `body` on the host's thread as soon as the group has applied `index`; nil waits for no entry. `body`
     /// receives the applied index, which may be past `index`, or an error such as a timeout.
-    public func atApplied(
+    package func atApplied(
         _ index: LogIndex?, of id: GroupID, _ body: @escaping @Sendable (Result<LogIndex, RequestError>) -> Void
     ) {
         guard let group = groups[id] else { return body(.failure(.unavailable("the group is not on this node"))) }
@@ -245,21 +247,21 @@ public final class ClusterHost: HostPart {
     // MARK: members
 
     /// The member behind a Raft id.
-    public func member(_ id: NodeID?) -> Member? { context.member(id) }
+    package func member(_ id: NodeID?) -> Member? { context.member(id) }
 
     /// The members in recent contact with this node, including itself. Read it on the host's thread.
-    public var heardMembers: Set<NodeID> { Set(liveness.peers.alive + [member.id]) }
+    package var heardMembers: Set<NodeID> { Set(liveness.peers.alive + [member.id]) }
 
     /// Members whose disks are nearly full, as far as this node knows.
-    public var membersLackingRoom: Set<NodeID> { disks.membersLackingRoom }
+    package var membersLackingRoom: Set<NodeID> { disks.membersLackingRoom }
 
     /// The leader, term and configuration of each group, as this node sees them.
-    public var groupMemberships: [(group: GroupID, leader: NodeID?, term: Term, configuration: Configuration)] {
+    package var groupMemberships: [(group: GroupID, leader: NodeID?, term: Term, configuration: Configuration)] {
         groups.all.map { ($0.id, $0.core.leader, $0.core.term, $0.core.configuration) }
     }
 
     /// Adopts a new desired membership from the controller's log. Called on the host's thread, in log order.
-    public func declare(_ declared: ClusterMembership) {
+    package func declare(_ declared: ClusterMembership) {
         let isRemoved = reconciler.declare(declared)
         // A joining node replays memberships from before it was added. It must not conclude that it is no member.
         let knowsThisNode = declared.member(member.id) != nil || declared.removed.contains { $0.id == member.id }
@@ -271,16 +273,16 @@ public final class ClusterHost: HostPart {
     }
 
     /// Sets the desired members of a local group; nil means every member of the cluster. Call it on the host's thread.
-    public func assign(_ target: GroupTarget?, to id: GroupID) {
+    package func assign(_ target: GroupTarget?, to id: GroupID) {
         groups[id]?.members.assign(target, now: now)
         reconciler.noteChange()
     }
 
     /// Records the feature level that a member announced in a handshake. Call it on the host's thread.
-    public func noteSupport(of node: NodeID, level: UInt32) { fence.note(level, of: node) }
+    package func noteSupport(of node: NodeID, level: UInt32) { fence.note(level, of: node) }
 
     /// Adopts a feature level from the controller's log. Called on the host's thread, in log order.
-    public func adoptFeatureLevel(_ level: UInt32) {
+    package func adoptFeatureLevel(_ level: UInt32) {
         guard level > inbox.featureLevel.load(ordering: .relaxed) else { return }
         inbox.featureLevel.store(level, ordering: .relaxed)
         diagnostics.report(.featureLevelRaised, "the cluster has feature level \(level)")
@@ -288,7 +290,7 @@ public final class ClusterHost: HostPart {
     }
 
     /// The feature level that each member announced. Omits members without contact since startup.
-    public var supportedLevels: [NodeID: UInt32] { fence.supported }
+    package var supportedLevels: [NodeID: UInt32] { fence.supported }
 
     // MARK: leaders
 
@@ -296,11 +298,11 @@ public final class ClusterHost: HostPart {
     ///
     /// The preferred leader campaigns at once, and members in contact with it wait. An existing leader is not deposed.
     /// Call it on the host's thread.
-    public func beginElection(of id: GroupID) { leaderships.beginElection(of: id) }
+    package func beginElection(of id: GroupID) { leaderships.beginElection(of: id) }
 
     /// Transfers leadership of one group, or of all if `id` is nil, to `target`. Remote leaders receive a request.
     /// - Returns: the number of transfers started or requested. Groups that `target` already leads don't count.
-    public func requestTransfer(of id: GroupID?, to target: NodeID) -> Int {
+    package func requestTransfer(of id: GroupID?, to target: NodeID) -> Int {
         leaderships.requestTransfer(of: id, to: target)
     }
 
@@ -315,7 +317,7 @@ public final class ClusterHost: HostPart {
     ///   - finished: called at most once: with true when all groups with other voters are handed over and no entry
     ///     proposed here awaits its answer, with false on giving up. Not called if the host stops meanwhile.
     ///     Before that, peers get up to `patience` to learn of the new leaders.
-    public func handOver(patience: UInt64, finished: @escaping @Sendable (_ complete: Bool) -> Void) {
+    package func handOver(patience: UInt64, finished: @escaping @Sendable (_ complete: Bool) -> Void) {
         guard failure == nil else { return finished(false) }
         handover.begin(patience: patience, within: Handover.timeoutFactor * patience, finished: finished)
     }
@@ -323,10 +325,10 @@ public final class ClusterHost: HostPart {
     // MARK: stopping
 
     /// Seals every running group's unsealed log, unless storage has failed. Call it at shutdown, after the last append.
-    public func sealLogs() { if failure == nil { groups.sealLogs() } }
+    package func sealLogs() { if failure == nil { groups.sealLogs() } }
 
     /// Stops accepting requests and fails the waiting ones. The log keeps every acknowledged entry.
-    public func close() {
+    package func close() {
         let reason = "the node is shutting down"
         inbox.close()
         router.close(because: reason)
@@ -334,7 +336,7 @@ public final class ClusterHost: HostPart {
     }
 
     /// Stops the node for good: its storage can no longer be trusted.
-    public func stop(because reason: String) {
+    package func stop(because reason: String) {
         guard failure == nil else { return }
         failure = reason
         close()

@@ -1,21 +1,21 @@
 // Group outages and the scope of failures. A group's failure leaves other groups running; a disk failure stops the
 // node. A failed write or sync of a running group's log counts as a disk failure.
-public import FileIO
-public import SegmentedLog
+package import FileIO
+package import SegmentedLog
 
 /// A group that this node can't serve, and why.
-public struct GroupOutage: Hashable, Sendable {
+package struct GroupOutage: Hashable, Sendable {
     /// The group that is out of service.
-    public var group: GroupID
+    package var group: GroupID
     /// The group's display name, such as `events-3` or `keyvalue`.
-    public var name: String
+    package var name: String
     /// What happened and what to do.
-    public var reason: String
+    package var reason: String
     /// Whether the node tries to reopen the group by itself.
-    public var isRetried: Bool
+    package var isRetried: Bool
 
     /// Creates the description of an outage.
-    public init(group: GroupID, name: String, reason: String, isRetried: Bool) {
+    package init(group: GroupID, name: String, reason: String, isRetried: Bool) {
         self.group = group
         self.name = name
         self.reason = reason
@@ -24,7 +24,7 @@ public struct GroupOutage: Hashable, Sendable {
 }
 
 /// The part of a node that a failure affects.
-public enum FailureScope: Hashable, Sendable {
+package enum FailureScope: Hashable, Sendable {
     /// The group goes out of service. `passes` means that the cause may be temporary (no free descriptor, a full disk).
     case group(passes: Bool)
     /// The group's log or store may be damaged. Its files are checked, and it is rebuilt from its peers if they are.
@@ -36,7 +36,7 @@ public enum FailureScope: Hashable, Sendable {
     package var isFailedRead: Bool { self == .damagedLog || self == .group(passes: true) }
 
     /// Classifies an error from the files of a running group.
-    public init(running error: any Error) {
+    package init(running error: any Error) {
         guard let error = error as? SegmentedLogError else {
             self = .node
             return
@@ -58,12 +58,12 @@ public enum FailureScope: Hashable, Sendable {
     }
 
     /// Classifies an error from reading a log. Such an error never stops the node.
-    public init(reading error: SegmentedLogError) {
+    package init(reading error: SegmentedLogError) {
         self = error.isDamage ? .damagedLog : .group(passes: error.code == .disk)
     }
 
     /// Classifies an error from opening a group's files, before anything was acknowledged from them.
-    public init(opening error: SegmentedLogError) {
+    package init(opening error: SegmentedLogError) {
         guard error.code == .disk else {
             self = .group(passes: false)
             return
@@ -72,7 +72,7 @@ public enum FailureScope: Hashable, Sendable {
     }
 
     /// Classifies a file system error from opening a group's files.
-    public init(opening error: FileIOError) {
+    package init(opening error: FileIOError) {
         let isRead: Bool =
             switch error.operation {
             case .open, .read, .map, .size, .list, .exists: true

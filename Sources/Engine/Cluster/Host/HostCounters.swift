@@ -1,20 +1,20 @@
 // The host's metrics. Totals only grow; most gauges are refreshed with each node heartbeat.
-public import Synchronization
+package import Synchronization
 
 /// The counters and gauges of a host. Any thread may read them.
-public final class HostCounters: Sendable {
+package final class HostCounters: Sendable {
     /// The number of elections in which this node was a candidate, over all groups.
-    public let candidacies = Atomic<UInt64>(0)
+    package let candidacies = Atomic<UInt64>(0)
     /// The number of elections that this node won, over all groups.
-    public let leaderships = Atomic<UInt64>(0)
+    package let leaderships = Atomic<UInt64>(0)
     /// Turns that began at least two ticks after a tick was due.
-    public let pauses = Atomic<UInt64>(0)
+    package let pauses = Atomic<UInt64>(0)
     /// Times that the log's disk was stuck.
-    public let storageStalls = Atomic<UInt64>(0)
+    package let storageStalls = Atomic<UInt64>(0)
     /// The current loss time: the configured value, or more on a slow network.
-    public let lossMilliseconds = Atomic<UInt64>(0)
+    package let lossMilliseconds = Atomic<UInt64>(0)
     /// 1 while the store's background work makes no progress although writers wait for it.
-    public let maintenanceStalled = Atomic<UInt64>(0)
+    package let maintenanceStalled = Atomic<UInt64>(0)
     /// True while the controller's leader has been missing for longer than an election takes.
     package let lacksController: Atomic<Bool> = Atomic(false)
     /// True while a write of a log has been under way for seconds.
@@ -33,34 +33,34 @@ public final class HostCounters: Sendable {
     /// Whether this node is in contact with a majority of the cluster's voters, itself included.
     package let hearsMajority: Atomic<Bool> = Atomic(true)
     /// The number of commands that this node, as leader, acknowledged as committed.
-    public let committedCommands = Atomic<UInt64>(0)
+    package let committedCommands = Atomic<UInt64>(0)
     /// The number of reads submitted for confirmation by quorum or lease.
-    public let reads = Atomic<UInt64>(0)
+    package let reads = Atomic<UInt64>(0)
     /// The number of reads that the leader's lease confirmed.
-    public let leaseReads = Atomic<UInt64>(0)
+    package let leaseReads = Atomic<UInt64>(0)
     /// Bytes of messages handed to the transport since the start, by the peer's name.
-    public let peerBytes = Mutex<[String: UInt64]>([:])
+    package let peerBytes = Mutex<[String: UInt64]>([:])
     /// Time for which proposals were throttled because the store is behind.
-    public let throttledNanoseconds = Atomic<UInt64>(0)
+    package let throttledNanoseconds = Atomic<UInt64>(0)
     /// Bytes of unanswered proposals, including a fixed overhead for each.
-    public let clientBytes = Atomic<UInt64>(0)
+    package let clientBytes = Atomic<UInt64>(0)
     /// Requests that wait: for a leader, for a quorum, for the store.
-    public let waitingRequests = Atomic<UInt64>(0)
+    package let waitingRequests = Atomic<UInt64>(0)
     /// Bytes of entries that were sent to followers and not acknowledged.
-    public let bytesInFlight = Atomic<UInt64>(0)
+    package let bytesInFlight = Atomic<UInt64>(0)
     /// The number of groups that receive ticks.
-    public let groupsAwake = Atomic<UInt64>(0)
+    package let groupsAwake = Atomic<UInt64>(0)
     /// The number of partitions led here that have a missing or lagging replica.
-    public let underReplicatedPartitions = Atomic<UInt64>(0)
+    package let underReplicatedPartitions = Atomic<UInt64>(0)
     /// Replication lag and snapshot progress, refreshed once a second.
-    public let progress = Mutex(ReplicationProgress())
+    package let progress = Mutex(ReplicationProgress())
     /// Appends that were allowed to wait for later ones, because no commit needed them.
     package let spareAppends: Atomic<UInt64> = Atomic(0)
     /// Refreshed at least once a second.
     package let missingReplicas: Mutex<MissingReplicas> = Mutex(MissingReplicas())
 
     /// Creates counters at zero.
-    public init() {}
+    package init() {}
 
     static func add(_ amount: UInt64 = 1, to counter: borrowing Atomic<UInt64>) {
         counter.add(amount, ordering: .relaxed)

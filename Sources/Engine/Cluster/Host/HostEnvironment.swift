@@ -1,9 +1,9 @@
 // The I/O that a host needs: writing logs, reading old entries and sending to peers. The server provides threads and
 // sockets; the simulator provides a virtual disk and network. The host never waits: results arrive in its inbox.
-public import Raft
+package import Raft
 
 /// Performs I/O for a ``ClusterHost``. Calls come from the host's thread and must return at once.
-public protocol HostEnvironment: AnyObject {
+package protocol HostEnvironment: AnyObject {
     /// Carries out each group's log writes in the order given, then posts ``HostEvent/stored(_:)``. One receipt may
     /// cover several requests.
     func submit(_ request: StorageRequest)
@@ -41,13 +41,13 @@ public protocol HostEnvironment: AnyObject {
 
 extension HostEnvironment {
     /// By default, submits the requests one by one.
-    public func submit(together requests: [StorageRequest]) {
+    package func submit(together requests: [StorageRequest]) {
         for request in requests { submit(request) }
     }
     /// By default, every peer is reachable.
-    public func canReach(_ peer: NodeID) -> Bool { true }
+    package func canReach(_ peer: NodeID) -> Bool { true }
     /// By default, the disk never stalls.
-    public func storageBusySince() -> UInt64? { nil }
+    package func storageBusySince() -> UInt64? { nil }
     /// By default, maintenance never stalls.
-    public func maintenanceStuckSince() -> UInt64? { nil }
+    package func maintenanceStuckSince() -> UInt64? { nil }
 }

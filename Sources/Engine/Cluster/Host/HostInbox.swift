@@ -1,12 +1,12 @@
 // The way into a host from other threads. Events queue here until the host's next turn; control traffic is kept apart
 // so that a turn can handle it first. Proposals beyond their bound are refused at once. Messages of peers are never
 // refused: the transports stop reading them instead.
-public import Raft
+package import Raft
 import SegmentedLog
-public import Synchronization
+package import Synchronization
 
 /// Something that happened outside the host's thread.
-public enum HostEvent: Sendable {
+package enum HostEvent: Sendable {
     /// Messages from one peer, decoded by the receiving thread.
     case received(from: NodeID, ReceivedMessages)
     /// A chunk of a snapshot file, received directly into its write buffer.
@@ -37,13 +37,13 @@ public enum HostEvent: Sendable {
 
 extension HostEvent {
     /// Decodes a peer's batch into an event. Call it on the receiving thread.
-    public static func received(from peer: NodeID, messages: [UInt8]) -> HostEvent {
+    package static func received(from peer: NodeID, messages: [UInt8]) -> HostEvent {
         var decoder = PeerDecoder()
         return .received(from: peer, decoder.decode(messages))
     }
 
     /// Runs `body` on the host's thread, or fails `completion` if the host is closed.
-    public static func ask<Value>(
+    package static func ask<Value>(
         orFail completion: @escaping @Sendable (Result<Value, RequestError>) -> Void,
         _ body: @escaping @Sendable (ClusterHost) -> Void
     ) -> HostEvent {
@@ -120,7 +120,7 @@ package protocol WriteWait: Sendable {
 }
 
 /// Thread-safe queue in front of a ``ClusterHost``.
-public final class HostInbox: Sendable {
+package final class HostInbox: Sendable {
     /// The maximum bytes of unanswered proposals, from clients and peers together. Each counts as its payload plus a
     /// fixed overhead. A proposal beyond them is refused as unavailable, and is not written.
     static let clientBytesMax: UInt64 = 128 * 1024 * 1024
@@ -149,19 +149,19 @@ public final class HostInbox: Sendable {
     }
 
     /// The host's metrics.
-    public let counters = HostCounters()
+    package let counters = HostCounters()
     /// The cluster's feature level; see ``FeatureLevel``.
-    public let featureLevel = Atomic<UInt32>(0)
+    package let featureLevel = Atomic<UInt32>(0)
     /// Returns whether the cluster has reached a ``FeatureLevel``. Only then may the level's features appear in
     /// commands, or in files that an older version would open after a downgrade.
-    public func allows(_ level: UInt32) -> Bool { featureLevel.load(ordering: .relaxed) >= level }
+    package func allows(_ level: UInt32) -> Bool { featureLevel.load(ordering: .relaxed) >= level }
     /// The disk of the node is nearly full: as a leader it takes no command that makes its state grow.
-    public let isDiskLow = Atomic<Bool>(false)
+    package let isDiskLow = Atomic<Bool>(false)
     /// Bytes that the node may still accept as a follower. At 0 it drops entries that grow its state, unless it may use
     /// `followerReserve`. The value is `.max` until the first disk check.
-    public let followerRoom = Atomic<UInt64>(.max)
+    package let followerRoom = Atomic<UInt64>(.max)
     /// Extra bytes for groups that have no majority without this node. The host counts them down between disk checks.
-    public let followerReserve = Atomic<UInt64>(0)
+    package let followerReserve = Atomic<UInt64>(0)
     /// The bytes that the logs may write until the next check of the disk.
     package let diskBudget: DiskBudget = DiskBudget()
     /// This node is the key-value group's only member, and has applied every write that any client has seen. A read
@@ -175,12 +175,12 @@ public final class HostInbox: Sendable {
     package let shortOfProcessorsUntil: Atomic<UInt64> = Atomic(0)
     /// The state of the disk: low below the reserve, and full below half of it. A node with a full disk refuses entries
     /// from leaders, and new topics, partitions, groups and offsets.
-    public var diskRoom: DiskRoom {
+    package var diskRoom: DiskRoom {
         if followerRoom.load(ordering: .relaxed) == 0 { return .full }
         return isDiskLow.load(ordering: .relaxed) ? .low : .enough
     }
     /// Receives the diagnostics of the host and of the rest of its node.
-    public let diagnostics: Diagnostics
+    package let diagnostics: Diagnostics
     /// Nil if the stages of writes are not timed.
     package let timer: (any WriteTimer)?
     package let memory: MemoryBudget
@@ -199,7 +199,7 @@ public final class HostInbox: Sendable {
     /// - Parameters:
     ///   - diagnostics: receives the node's diagnostics.
     ///   - wake: wakes the host's thread; called from any thread, at most once between two turns.
-    public convenience init(diagnostics: Diagnostics = Diagnostics(), wake: @escaping @Sendable () -> Void) {
+    package convenience init(diagnostics: Diagnostics = Diagnostics(), wake: @escaping @Sendable () -> Void) {
         self.init(diagnostics: diagnostics, wake: wake, takeTurn: wake)
     }
 
@@ -220,7 +220,7 @@ public final class HostInbox: Sendable {
 
     /// Queues an event. Proposals, reads and requests fail at once if the host is closed; proposals also fail if too
     /// many are waiting.
-    public func post(_ event: HostEvent, lane: PeerLane = .bulk) { post(moving: event, lane: lane) }
+    package func post(_ event: HostEvent, lane: PeerLane = .bulk) { post(moving: event, lane: lane) }
 
     /// Like ``post(_:lane:)``, but does not copy the event.
     package func post(moving event: consuming HostEvent, lane: PeerLane = .bulk) {
@@ -228,7 +228,7 @@ public final class HostInbox: Sendable {
     }
 
     /// Queues proposals of one group together, so that one turn, within its byte limit, can join them in one entry.
-    public func post(_ proposals: [Proposal], to group: GroupID) {
+    package func post(_ proposals: [Proposal], to group: GroupID) {
         var events = proposals.map { HostEvent.propose(group, $0) }
         enqueue(&events, lane: .bulk, mayTakeTurn: false)
     }
@@ -376,7 +376,7 @@ public final class HostInbox: Sendable {
     }
 
     /// Says that the host is about to sleep. Returns false when something arrived meanwhile: take another turn.
-    public func prepareToSleep() -> Bool {
+    package func prepareToSleep() -> Bool {
         content.withLock { content in
             guard content.control.isEmpty, content.bulk.isEmpty else { return false }
             content.awake = false

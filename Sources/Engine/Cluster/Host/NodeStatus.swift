@@ -1,7 +1,7 @@
 // A node's status for operators and health probes.
 
 /// How much free space a node's disk has.
-public enum DiskRoom: String, Hashable, Sendable {
+package enum DiskRoom: String, Hashable, Sendable {
     /// The node's own disk causes no refusals.
     case enough
     /// The node refuses new records and keys in the groups that it leads.
@@ -11,34 +11,34 @@ public enum DiskRoom: String, Hashable, Sendable {
 }
 
 /// A snapshot of one node, for `/status`, `/health` and the console.
-public struct NodeStatus: Hashable, Sendable {
+package struct NodeStatus: Hashable, Sendable {
     /// The node's name.
-    public var nodeID: String
+    package var nodeID: String
     /// The cluster's id, which is fixed when the cluster forms.
-    public var clusterID: String
+    package var clusterID: String
     /// The role in the key-value group (`Follower`, `Candidate`, `Leader`), or else `forming`, `starting`,
     /// `unavailable` or `failed`.
-    public var state: String
+    package var state: String
     /// The term of the key-value group.
-    public var term: UInt64
+    package var term: UInt64
     /// The commit index of the key-value group.
-    public var commitIndex: UInt64
+    package var commitIndex: UInt64
     /// Entries in the key-value group's log.
-    public var logLength: UInt64
+    package var logLength: UInt64
     /// The leader of the key-value group, or nil if none is known.
-    public var leader: MemberAddress?
+    package var leader: MemberAddress?
     /// Whether this node leads the key-value group.
-    public var isLeader: Bool
+    package var isLeader: Bool
     /// True when this node keeps up with a leader of the key-value group, and its disk and maintenance work.
-    public var isHealthy: Bool
+    package var isHealthy: Bool
     /// The reason why the node can't serve, if any.
-    public var problem: String?
+    package var problem: String?
     /// Groups that are out of service on this node.
-    public var outages: [GroupOutage]
+    package var outages: [GroupOutage]
     /// The cluster's feature level, as far as this node knows; see ``FeatureLevel``.
-    public var featureLevel: UInt32 = 0
+    package var featureLevel: UInt32 = 0
     /// How much free space the node's disk has.
-    public var disk = DiskRoom.enough
+    package var disk = DiskRoom.enough
     /// Says what the node still lacks after its start; nil once it has caught up.
     package var lag: String?
 
@@ -46,7 +46,7 @@ public struct NodeStatus: Hashable, Sendable {
     package var isReady: Bool { isHealthy && lag == nil }
 
     /// Describes a node; its feature level and disk are set afterwards.
-    public init(
+    package init(
         nodeID: String, clusterID: String, state: String, term: UInt64, commitIndex: UInt64, logLength: UInt64,
         leader: MemberAddress?, isLeader: Bool, isHealthy: Bool, problem: String?,
         outages: [GroupOutage] = []
@@ -66,7 +66,7 @@ public struct NodeStatus: Hashable, Sendable {
 }
 
 /// A source of a node's status.
-public protocol NodeStatusService: AnyObject, Sendable {
+package protocol NodeStatusService: AnyObject, Sendable {
     /// Returns the current status without blocking.
     func status() -> NodeStatus
 }

@@ -3,13 +3,13 @@
 import Raft
 
 /// The replication lag of other members and the progress of snapshot transfers.
-public struct ReplicationProgress: Sendable, Hashable {
+package struct ReplicationProgress: Sendable, Hashable {
     /// Snapshots under way in one direction.
-    public struct Transfers: Sendable, Hashable {
+    package struct Transfers: Sendable, Hashable {
         /// The number of running transfers.
-        public var count = 0
+        package var count = 0
         /// Bytes that are still to come.
-        public var remainingBytes: UInt64 = 0
+        package var remainingBytes: UInt64 = 0
 
         fileprivate mutating func add(_ bytes: UInt64?) {
             guard let bytes else { return }
@@ -20,11 +20,11 @@ public struct ReplicationProgress: Sendable, Hashable {
 
     /// Entries that each other member has not confirmed, by its name: the sum over the groups that this node leads,
     /// except those that still probe for a live member's first position.
-    public private(set) var entriesBehind: [String: UInt64] = [:]
+    package private(set) var entriesBehind: [String: UInt64] = [:]
     /// The snapshots that this node is sending.
-    public private(set) var sending = Transfers()
+    package private(set) var sending = Transfers()
     /// The snapshots that this node is receiving.
-    public private(set) var receiving = Transfers()
+    package private(set) var receiving = Transfers()
 
     init() {}
 

@@ -1,19 +1,19 @@
 // The visible state of all groups of a node, written by the host's thread and read by front ends.
-public import Raft
+package import Raft
 import Synchronization
 
 /// A thread-safe table of the status, leader and outage of each group.
-public final class StatusTable: Sendable {
+package final class StatusTable: Sendable {
     private let table = Mutex<[GroupID: GroupStatus]>([:])
     private let outageTable = Mutex<[GroupID: GroupOutage]>([:])
     /// The leaders that peers have announced, and whether contact was lost since.
     private let leaderTable = Mutex<[GroupID: (term: Term, leader: NodeID, isLost: Bool)]>([:])
 
     /// Creates an empty table.
-    public init() {}
+    package init() {}
 
     /// Stores the status of a local group.
-    public func set(_ status: GroupStatus, of group: GroupID) {
+    package func set(_ status: GroupStatus, of group: GroupID) {
         let before = table.withLock { $0.updateValue(status, forKey: group) }
         guard status.leader == nil, let lost = before?.leader else { return }
         // The leader was lost, so its announcement is obsolete.
@@ -21,12 +21,12 @@ public final class StatusTable: Sendable {
     }
 
     /// Returns a group's status, or nil if the group does not run on this node.
-    public func status(of group: GroupID) -> GroupStatus? {
+    package func status(of group: GroupID) -> GroupStatus? {
         table.withLock { $0[group] }
     }
 
     /// Records a leader's announcement, unless one with a newer term is known.
-    public func note(leader: NodeID, of group: GroupID, term: Term) {
+    package func note(leader: NodeID, of group: GroupID, term: Term) {
         leaderTable.withLock { table in
             if let known = table[group], known.term > term { return }
             table[group] = (term, leader, false)
@@ -34,7 +34,7 @@ public final class StatusTable: Sendable {
     }
 
     /// Returns the leader of a local or remote group, or nil if none is known.
-    public func leader(of group: GroupID) -> NodeID? { leadership(of: group)?.leader }
+    package func leader(of group: GroupID) -> NodeID? { leadership(of: group)?.leader }
 
     /// Returns the leader of a local or remote group with the term in which it leads.
     package func leadership(of group: GroupID) -> (leader: NodeID, term: Term)? {
@@ -57,37 +57,37 @@ public final class StatusTable: Sendable {
     }
 
     /// Removes the status and outage of a group that left this node.
-    public func forget(_ group: GroupID) {
+    package func forget(_ group: GroupID) {
         table.withLock { $0[group] = nil }
         outageTable.withLock { $0[group] = nil }
     }
 
     /// Removes the announced leader of a deleted group.
-    public func forgetLeader(of group: GroupID) { leaderTable.withLock { $0[group] = nil } }
+    package func forgetLeader(of group: GroupID) { leaderTable.withLock { $0[group] = nil } }
 
     /// The number of groups that run on this node.
     package var count: Int { table.withLock { $0.count } }
 
     /// The groups that run on this node, sorted.
-    public var all: [(group: GroupID, status: GroupStatus)] {
+    package var all: [(group: GroupID, status: GroupStatus)] {
         table.withLock { table in
             table.map { ($0.key, $0.value) }.sorted { $0.0 < $1.0 }
         }
     }
 
     /// Records a group's outage on this node; nil ends it.
-    public func set(_ outage: GroupOutage?, of group: GroupID) {
+    package func set(_ outage: GroupOutage?, of group: GroupID) {
         outageTable.withLock { $0[group] = outage }
         if outage != nil { table.withLock { $0[group] = nil } }
     }
 
     /// Why a group is out of service on this node; nil when it is not.
-    public func outage(of group: GroupID) -> GroupOutage? {
+    package func outage(of group: GroupID) -> GroupOutage? {
         outageTable.withLock { $0[group] }
     }
 
     /// All groups that are out of service on this node, sorted.
-    public var outages: [GroupOutage] {
+    package var outages: [GroupOutage] {
         outageTable.withLock { $0.values.sorted { $0.group < $1.group } }
     }
 }

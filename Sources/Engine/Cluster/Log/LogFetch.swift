@@ -1,30 +1,30 @@
 // Entries that are read back from disk: for followers that lag, and for the state machine after a restart.
-public import Raft
-public import SegmentedLog
+package import Raft
+package import SegmentedLog
 
 /// A request for entries that are no longer in memory.
-public struct LogFetch: Sendable {
+package struct LogFetch: Sendable {
     /// The reason for a read: to replicate entries to a follower, or to apply them.
-    public enum Purpose: Hashable, Sendable { case replication, apply }
+    package enum Purpose: Hashable, Sendable { case replication, apply }
     /// The group that needs the entries.
-    public var group: GroupID
+    package var group: GroupID
     /// The reason for this read.
-    public var purpose: Purpose
+    package var purpose: Purpose
     /// The log to read from.
-    public var log: SegmentedLog
+    package var log: SegmentedLog
     /// The first entry to read.
-    public var from: LogIndex
+    package var from: LogIndex
     /// The last entry to read, if the size limit allows.
-    public var through: LogIndex
+    package var through: LogIndex
     /// The size limit of the read, in bytes.
-    public var maxBytes: Int
+    package var maxBytes: Int
     /// The member that the entries are for, if they are to be replicated.
     var follower: NodeID?
     /// Counts the entries against the memory budget, from the moment at which they are read.
     let grant: MemoryGrant
 
     /// Reads the entries. Call it on a thread that may block.
-    public func perform() -> LogFetchResult {
+    package func perform() -> LogFetchResult {
         do throws(SegmentedLogError) {
             let frames = try log.read(from: from, through: through, maxBytes: maxBytes)
             grant.resize(to: frames.memoryBytes)
@@ -37,13 +37,13 @@ public struct LogFetch: Sendable {
 }
 
 /// The result of a ``LogFetch``.
-public struct LogFetchResult: Sendable {
+package struct LogFetchResult: Sendable {
     /// The request that this result answers.
-    public var fetch: LogFetch
+    package var fetch: LogFetch
     /// The entries read; empty after a failure.
-    public var frames: FrameBatch
+    package var frames: FrameBatch
     /// The error message, or nil on success.
-    public var failure: String?
+    package var failure: String?
     /// The scope of the failure. A failed read never stops the node.
     var scope = FailureScope.group(passes: true)
 }

@@ -1,15 +1,15 @@
 // Storage requests and their receipts, through which a host appends to its logs. A request may share one write and one
 // sync with its group's requests queued behind it. Requests run on threads that may block.
 import Base
-public import FileIO
-public import Raft
-public import SegmentedLog
+package import FileIO
+package import Raft
+package import SegmentedLog
 import Synchronization
 
 /// Writes of one group, in this order: hard state, received snapshot, truncation, seal, entries.
-public struct StorageRequest: Sendable {
+package struct StorageRequest: Sendable {
     /// A way to record how far a log is durable; see Docs/Decisions/0010-absence-is-evidence.md.
-    public enum Seal: Sendable {
+    package enum Seal: Sendable {
         /// Stores the durable position in the hard state file.
         case floor
         /// Stores the durable position in both slots of that file and writes a sync marker at the log's end.
@@ -17,30 +17,30 @@ public struct StorageRequest: Sendable {
     }
 
     /// The group that made the request.
-    public var group: GroupID
+    package var group: GroupID
     /// The request's number within its group. Requests must complete in this order.
-    public var sequence: UInt64
+    package var sequence: UInt64
     /// The log to write to.
-    public var log: SegmentedLog {
+    package var log: SegmentedLog {
         get { files.log }
         set { files = LogFiles(newValue, files.hardStateFile, files.expectation) }
     }
     /// The file that holds the group's term and vote.
-    public var hardStateFile: HardStateFile {
+    package var hardStateFile: HardStateFile {
         get { files.hardStateFile }
         set { files = LogFiles(files.log, newValue, files.expectation) }
     }
     /// The hard state to store, if it changed.
-    public var hardState: HardState?
+    package var hardState: HardState?
     /// A received snapshot that replaces the log and the state.
-    public var install: SnapshotInstall? {
+    package var install: SnapshotInstall? {
         get { installBox?.install }
         set { installBox = newValue.map(InstallBox.init) }
     }
     /// The first entry to remove before appending.
-    public var truncateFrom: LogIndex?
+    package var truncateFrom: LogIndex?
     /// The entries to append.
-    public var frames: [FrameBatch] {
+    package var frames: [FrameBatch] {
         get { Array(batches) }
         set {
             (batches, frameBytes) = (.empty, 0)
@@ -48,11 +48,11 @@ public struct StorageRequest: Sendable {
         }
     }
     /// The seal to write. It precedes this request's entries and does not cover them.
-    public var seal: Seal?
+    package var seal: Seal?
     /// A commit index that a seal of the end stores, if it is higher than the stored one.
     var sealedCommit: LogIndex = 0
     /// How durable the entries must be when the request completes.
-    public var durability: WriteDurability
+    package var durability: WriteDurability
     /// Messages that may leave once this is durable, and wait for nothing else.
     var answers: Few<Message> = .empty
     /// Whether the request goes to the log writer that all groups' small appends share. A group's outstanding requests
@@ -108,7 +108,7 @@ public struct StorageRequest: Sendable {
     /// Carries the request out. Blocks; call it on a thread that may.
     ///
     /// - Parameter later: further requests of the same group, in order, whose entries ride on the same write and sync.
-    public func perform(with later: [StorageRequest] = []) -> StorageReceipt {
+    package func perform(with later: [StorageRequest] = []) -> StorageReceipt {
         StorageTurn.performTogether([[self] + later])[0]
     }
 
@@ -180,7 +180,7 @@ public struct StorageRequest: Sendable {
     }
 
     /// Estimates the number of durable writes that ``perform(with:)`` needs for hard state, seal and entries.
-    public func syncs(with later: [StorageRequest] = []) -> Int { absorbing(later).syncCount }
+    package func syncs(with later: [StorageRequest] = []) -> Int { absorbing(later).syncCount }
 
     @inline(__always) var syncCount: Int {
         (hardState == nil ? 0 : 1) + (durability == .power && !batches.isEmpty ? 1 : 0)
@@ -189,20 +189,20 @@ public struct StorageRequest: Sendable {
 
     /// True when `next` may share this request's write: it has the same group and durability, and no truncation,
     /// snapshot or seal of its own.
-    public func canAbsorb(_ next: StorageRequest) -> Bool {
+    package func canAbsorb(_ next: StorageRequest) -> Bool {
         next.group == group && next.truncateFrom == nil && !next.isInstall && next.seal == nil
             && next.durability == durability
     }
 }
 
 /// The result of a ``StorageRequest``: the group's requests up to `sequence` are durable, or they failed.
-public struct StorageReceipt: Sendable {
+package struct StorageReceipt: Sendable {
     /// The group that made the requests.
-    public var group: GroupID
+    package var group: GroupID
     /// The number of the last request that this receipt covers.
-    public var sequence: UInt64
+    package var sequence: UInt64
     /// The error message, or nil on success.
-    public var failure: String?
+    package var failure: String?
     var scope = FailureScope.node
     /// Whether the entries shared a write of the journal.
     package internal(set) var isJournaled: Bool = false
@@ -221,7 +221,7 @@ public struct StorageReceipt: Sendable {
     /// Removes the messages that waited for these writes and encodes them by peer.
     ///
     /// The log writer sends them at once on the control lane, which saves a trip through the host.
-    public static func drainAnswers(of receipts: inout [StorageReceipt]) -> [(peer: NodeID, batch: PeerBatch)] {
+    package static func drainAnswers(of receipts: inout [StorageReceipt]) -> [(peer: NodeID, batch: PeerBatch)] {
         var answers = AnswerBatches()
         for place in receipts.indices {
             for answer in exchange(&receipts[place].answers, with: []) { answers.add(answer, for: &receipts[place]) }

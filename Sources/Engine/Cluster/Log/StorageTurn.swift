@@ -2,15 +2,15 @@
 // does the work, and follows the same order.
 
 /// The plan for one cycle of a log writer, which performs all requests that were queued.
-public struct StorageTurn {
+package struct StorageTurn {
     /// The batches in execution order. A batch holds at most one run per group.
-    public let batches: [[Run]]
+    package let batches: [[Run]]
 
     /// Requests of one group that share one write.
-    public typealias Run = [StorageRequest]
+    package typealias Run = [StorageRequest]
 
     /// Arranges requests that were queued in this order.
-    public init(_ requests: [StorageRequest]) {
+    package init(_ requests: [StorageRequest]) {
         var batches: [[Run]] = []
         var newest: [GroupID: (batch: Int, run: Int)] = [:]
         for request in requests {
@@ -29,14 +29,14 @@ public struct StorageTurn {
 
     /// Performs one batch, appending all groups' entries together. Call it on a thread that may block.
     /// - Returns: the receipts in the order of the runs.
-    public static func performTogether(_ batch: [Run]) -> [StorageReceipt] {
+    package static func performTogether(_ batch: [Run]) -> [StorageReceipt] {
         StorageWriter.perform(together: batch.map { $0[0].absorbing($0.dropFirst()) })
     }
 }
 
 extension StorageTurn.Run {
     /// Whether the run starts by installing a received snapshot.
-    public var isInstall: Bool { self[0].isInstall }
+    package var isInstall: Bool { self[0].isInstall }
 
     /// Whether the run stores a term or a vote.
     fileprivate var storesHardState: Bool { contains { $0.hardState != nil } }

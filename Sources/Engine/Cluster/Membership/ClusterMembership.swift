@@ -2,24 +2,24 @@
 // configuration with it step by step (MembershipReconciler.swift). Replicas that applied the same commands hold the
 // same value.
 import Base
-public import Raft
+package import Raft
 import Synchronization
 
 /// The role of a member in the cluster.
-public enum MemberRole: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
+package enum MemberRole: UInt8, Hashable, Sendable, CaseIterable, CustomStringConvertible {
     /// Counts for majorities and may lead.
     case voter = 1
     /// Receives entries but does not count for majorities.
     case learner = 2
 
     /// Parses `voter` or `learner`; nil for any other word.
-    public init?(_ word: String) {
+    package init?(_ word: String) {
         guard let role = Self.allCases.first(where: { $0.description == word }) else { return nil }
         self = role
     }
 
     /// The role's name: `voter` or `learner`.
-    public var description: String {
+    package var description: String {
         switch self {
         case .voter: "voter"
         case .learner: "learner"
@@ -28,20 +28,20 @@ public enum MemberRole: UInt8, Hashable, Sendable, CaseIterable, CustomStringCon
 }
 
 /// A member together with its role.
-public struct ClusterMember: Hashable, Sendable {
+package struct ClusterMember: Hashable, Sendable {
     /// The member's identity and address.
-    public var member: Member
+    package var member: Member
     /// Whether the member is a voter or a learner.
-    public var role: MemberRole
+    package var role: MemberRole
     /// Pairs a member with a role.
-    public init(_ member: Member, role: MemberRole = .voter) {
+    package init(_ member: Member, role: MemberRole = .voter) {
         self.member = member
         self.role = role
     }
 }
 
 /// A command to the controller that changes the members.
-public enum MembershipCommand: Hashable, Sendable {
+package enum MembershipCommand: Hashable, Sendable {
     /// Adds a member with the given role.
     case add(Member, MemberRole)
     /// Removes a member. Its id can never be added again.
@@ -53,14 +53,14 @@ public enum MembershipCommand: Hashable, Sendable {
     case move(name: String, incarnation: String, address: String)
 
     /// The first byte of an encoded command; the controller's other commands begin with others.
-    public static let tags: ClosedRange<UInt8> = 2...5
+    package static let tags: ClosedRange<UInt8> = 2...5
     /// The maximum length of an address in bytes; a move to a longer one is refused. Host names have at most 253.
-    public static let addressBytesMax = 512
+    package static let addressBytesMax = 512
 
     /// The command's encoding.
     ///
     /// `u8 tag | u8 role | u64 id | name | incarnation | address`, each text with a u32 length; little endian.
-    public var encoded: [UInt8] {
+    package var encoded: [UInt8] {
         var writer = ByteWriter()
         func write(_ tag: UInt8, _ role: MemberRole, _ id: UInt64, _ texts: [String]) {
             writer.write(tag)
@@ -79,7 +79,7 @@ public enum MembershipCommand: Hashable, Sendable {
     }
 
     /// Decodes a command; nil if the bytes are malformed.
-    public init?(_ bytes: ArraySlice<UInt8>) {
+    package init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
         guard let tag = reader.read(UInt8.self), let role = reader.read(UInt8.self).flatMap(MemberRole.init(rawValue:)),
             let id = reader.read(UInt64.self), let name = reader.readCounted(),
@@ -100,28 +100,28 @@ public enum MembershipCommand: Hashable, Sendable {
 }
 
 /// The desired members of the cluster, as of one entry of the controller's log.
-public struct ClusterMembership: Hashable, Sendable {
+package struct ClusterMembership: Hashable, Sendable {
     /// The controller's entry of the newest change; 0 for the founders.
-    public private(set) var version: UInt64 = 0
+    package private(set) var version: UInt64 = 0
     /// The current members, sorted by name.
-    public private(set) var members: [ClusterMember]
+    package private(set) var members: [ClusterMember]
     /// The former members, whose ids must never be reused.
-    public private(set) var removed: [Member] = []
+    package private(set) var removed: [Member] = []
 
     /// Creates the first membership, in which every founder is a voter.
-    public init(founders: [Member]) {
+    package init(founders: [Member]) {
         members = founders.sorted { $0.name < $1.name }.map { ClusterMember($0) }
     }
 
     /// Restores a stored membership.
-    public init(version: UInt64, members: [ClusterMember], removed: [Member]) {
+    package init(version: UInt64, members: [ClusterMember], removed: [Member]) {
         self.version = version
         self.members = members.sorted { $0.member.name < $1.member.name }
         self.removed = removed
     }
 
     /// Returns the current member with this name, if any.
-    public func member(named name: String) -> ClusterMember? { members.first { $0.member.name == name } }
+    package func member(named name: String) -> ClusterMember? { members.first { $0.member.name == name } }
 
     /// The member whose name has exactly these bytes. ``member(named:)`` takes the Kelvin sign for a K, and must go on
     /// doing so, because replicas apply old commands with it.
@@ -129,19 +129,19 @@ public struct ClusterMembership: Hashable, Sendable {
         members.first { $0.member.name.utf8.elementsEqual(name.utf8) }
     }
     /// Returns the current member with this id, if any.
-    public func member(_ id: NodeID) -> ClusterMember? { members.first { $0.member.id == id } }
+    package func member(_ id: NodeID) -> ClusterMember? { members.first { $0.member.id == id } }
     /// The ids of the voters.
-    public var voters: [NodeID] { members.filter { $0.role == .voter }.map(\.member.id) }
+    package var voters: [NodeID] { members.filter { $0.role == .voter }.map(\.member.id) }
     /// The ids of the learners.
-    public var learners: [NodeID] { members.filter { $0.role == .learner }.map(\.member.id) }
+    package var learners: [NodeID] { members.filter { $0.role == .learner }.map(\.member.id) }
 
     /// The configuration of a group that begins now.
-    public var initial: GroupMembership {
+    package var initial: GroupMembership {
         GroupMembership(configuration: Configuration(voters: voters, learners: learners), version: version)
     }
 
     /// Applies the command of entry `index`. Returns the reason if it is refused.
-    public mutating func apply(_ command: MembershipCommand, at index: LogIndex) -> RequestError? {
+    package mutating func apply(_ command: MembershipCommand, at index: LogIndex) -> RequestError? {
         switch command {
         case .add(let member, let role):
             if let known = self.member(named: member.name) {
@@ -194,7 +194,7 @@ public struct ClusterMembership: Hashable, Sendable {
 
     /// Returns a copy with a new address for one member and the same version. Use it for an address that the log does
     /// not record yet.
-    public func reaching(_ id: NodeID, at address: String) -> ClusterMembership {
+    package func reaching(_ id: NodeID, at address: String) -> ClusterMembership {
         var membership = self
         for position in members.indices where members[position].member.id == id {
             membership.members[position].member.address = address
@@ -214,19 +214,19 @@ public struct ClusterMembership: Hashable, Sendable {
 }
 
 /// The cluster's members. Any thread may read them; only the host's thread writes them.
-public final class MembershipTable: Sendable {
+package final class MembershipTable: Sendable {
     private let content: Mutex<ClusterMembership>
     /// This node. Its actual address overrides the one in the log.
     private let own: Member?
 
     /// Creates a table. The address of `own` overrides the one that any membership records for that node.
-    public init(_ membership: ClusterMembership, own: Member? = nil) {
+    package init(_ membership: ClusterMembership, own: Member? = nil) {
         self.own = own
         content = Mutex(own.map { membership.reaching($0.id, at: $0.address) } ?? membership)
     }
 
     /// The newest membership that this node knows.
-    public var current: ClusterMembership {
+    package var current: ClusterMembership {
         content.withLock { $0 }
     }
 
@@ -237,7 +237,7 @@ public final class MembershipTable: Sendable {
     }
 
     /// Returns the name and address of a current or removed member; nil if the node is unknown.
-    public func address(of node: NodeID?) -> MemberAddress? {
+    package func address(of node: NodeID?) -> MemberAddress? {
         guard let node else { return nil }
         let current = current
         return (current.member(node)?.member ?? current.removed.first { $0.id == node })?.memberAddress

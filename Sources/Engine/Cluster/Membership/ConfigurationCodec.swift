@@ -1,18 +1,18 @@
 // Encodes a group's membership (in its base file and in snapshots) and membership changes (the payload of a membership
 // frame). Docs/Formats/membership.md lists the fields. Decoding checks all input and returns nil if it is malformed.
 import Base
-public import Raft
+package import Raft
 
 /// The members of one group as of one entry of its log.
-public struct GroupMembership: Hashable, Sendable {
+package struct GroupMembership: Hashable, Sendable {
     /// The group's voters and learners.
-    public var configuration: Configuration
+    package var configuration: Configuration
     /// The index of the controller entry that caused the newest change; 0 for the founders. A leader that has not
     /// applied that entry has an outdated target and must not change the members.
-    public var version: UInt64
+    package var version: UInt64
 
     /// Creates a membership from a configuration and its version.
-    public init(configuration: Configuration, version: UInt64) {
+    package init(configuration: Configuration, version: UInt64) {
         self.configuration = configuration
         self.version = version
     }
@@ -32,28 +32,28 @@ public struct GroupMembership: Hashable, Sendable {
 }
 
 /// A change of a group's members, with the ``GroupMembership/version`` that it leads to.
-public struct VersionedChange: Hashable, Sendable {
+package struct VersionedChange: Hashable, Sendable {
     /// The change to the configuration.
-    public var change: ConfigurationChange
+    package var change: ConfigurationChange
     /// The index of the controller entry that caused the change.
-    public var version: UInt64
+    package var version: UInt64
 
     /// Pairs a change with its version.
-    public init(_ change: ConfigurationChange, version: UInt64) {
+    package init(_ change: ConfigurationChange, version: UInt64) {
         self.change = change
         self.version = version
     }
 }
 
 /// Encodes and decodes group memberships and their changes.
-public enum ConfigurationCodec {
+package enum ConfigurationCodec {
     private static let formatVersion: UInt8 = 1
 
     /// Encodes a membership.
     ///
     /// `u8 format | u8 leaves automatically | u64 version | voters | outgoing | learners | learners next`; a list is
     /// `u16 count | u64 id each`, ascending. Little endian.
-    public static func encode(_ membership: GroupMembership) -> [UInt8] {
+    package static func encode(_ membership: GroupMembership) -> [UInt8] {
         var writer = ByteWriter()
         let configuration = membership.configuration
         writer.write(formatVersion)
@@ -69,7 +69,7 @@ public enum ConfigurationCodec {
     }
 
     /// Decodes a membership; nil if the bytes are malformed or the configuration is inconsistent.
-    public static func decodeMembership(_ bytes: ArraySlice<UInt8>) -> GroupMembership? {
+    package static func decodeMembership(_ bytes: ArraySlice<UInt8>) -> GroupMembership? {
         var reader = ByteReader(bytes)
         guard reader.read(UInt8.self) == formatVersion, let flags = reader.read(UInt8.self), flags <= 1,
             let version = reader.read(UInt64.self), let voters = nodes(&reader), let outgoing = nodes(&reader),
@@ -95,7 +95,7 @@ public enum ConfigurationCodec {
     ///
     /// `u8 format | u8 transition | u64 version | u16 count | (u8 operation | u64 id) each`; no bytes at all for the
     /// change that leaves a joint configuration, which leaders write by themselves.
-    public static func encode(_ change: VersionedChange) -> [UInt8] {
+    package static func encode(_ change: VersionedChange) -> [UInt8] {
         if change.change.isLeave { return [] }
         var writer = ByteWriter()
         writer.write(formatVersion)
@@ -110,7 +110,7 @@ public enum ConfigurationCodec {
     }
 
     /// Decodes a membership change; nil if the bytes are malformed. Empty input means leaving a joint configuration.
-    public static func decodeChange(_ bytes: ArraySlice<UInt8>) -> VersionedChange? {
+    package static func decodeChange(_ bytes: ArraySlice<UInt8>) -> VersionedChange? {
         if bytes.isEmpty { return VersionedChange(.leave, version: 0) }
         var reader = ByteReader(bytes)
         guard reader.read(UInt8.self) == formatVersion,

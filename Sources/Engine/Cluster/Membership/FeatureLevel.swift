@@ -5,26 +5,26 @@
 import Base
 
 /// The feature levels that newer kinds of commands require.
-public enum FeatureLevel {
+package enum FeatureLevel {
     /// The highest level that this version supports.
-    public static let supported: UInt32 = 10
+    package static let supported: UInt32 = 10
     /// Deletions that answer how many of their keys existed (kind 4 of the key-value group).
-    public static let countingDelete: UInt32 = 1
+    package static let countingDelete: UInt32 = 1
     /// Changes of a member's address (tag 5 of the controller's commands).
-    public static let memberMove: UInt32 = 1
+    package static let memberMove: UInt32 = 1
     /// Topic placement, deletion and changes, producer ids (tags 6 to 12 and 14 of the controller's commands), and
     /// leader announcements. From this level on, the controller's log is trimmed, because members can install its
     /// snapshots.
-    public static let topicPlacement: UInt32 = 2
+    package static let topicPlacement: UInt32 = 2
 
     /// The setting `flush` of topics (key 6 in their settings).
-    public static let topicFlush: UInt32 = 3
+    package static let topicFlush: UInt32 = 3
 
     /// Racks of nodes (tag 13 of the controller's commands), which change where every member places replicas.
-    public static let racks: UInt32 = 4
+    package static let racks: UInt32 = 4
 
     /// Users and roles (tag 15 of the controller's commands, and version 2 of its state).
-    public static let accessControl: UInt32 = 5
+    package static let accessControl: UInt32 = 5
 
     /// Revisions, transactions, expiry and leases (lists with tag 2 of the key-value group), and forwarded proposals
     /// whose answers have bytes (tags 9 and 10 of the peers' messages).
@@ -104,13 +104,13 @@ public enum FeatureLevel {
     package static let heldExpiry: UInt32 = 10
 
     /// The first byte of the controller's command that raises the level.
-    public static let commandTag: UInt8 = 16
+    package static let commandTag: UInt8 = 16
 
     /// Answers to forwarded proposals that name an applied index (tag 11 of the peers' messages).
     static let appliedAnswers: UInt32 = 7
 
     /// Encodes the command that raises the level: `u8 16 | u32 level`, little endian.
-    public static func command(raisingTo level: UInt32) -> [UInt8] {
+    package static func command(raisingTo level: UInt32) -> [UInt8] {
         var writer = ByteWriter()
         writer.write(commandTag)
         writer.write(level)
@@ -118,7 +118,7 @@ public enum FeatureLevel {
     }
 
     /// The level that a command raises to; nil when it is no such command.
-    public static func level(in command: ArraySlice<UInt8>) -> UInt32? {
+    package static func level(in command: ArraySlice<UInt8>) -> UInt32? {
         var reader = ByteReader(command)
         guard reader.read(UInt8.self) == commandTag, let level = reader.read(UInt32.self), reader.isAtEnd, level > 0
         else { return nil }

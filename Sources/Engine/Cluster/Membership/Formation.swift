@@ -3,24 +3,24 @@
 // does not form a cluster.
 
 /// A node's description of itself in a handshake.
-public struct PeerView: Hashable, Sendable {
+package struct PeerView: Hashable, Sendable {
     /// The sending node.
-    public var member: Member
+    package var member: Member
     /// The id of the sender's cluster; nil until it has formed.
-    public var clusterID: String?
+    package var clusterID: String?
     /// Members of the formed cluster; while forming, the nodes heard of so far, itself included.
-    public var members: [Member]
+    package var members: [Member]
     /// The number of nodes that the sender expects, including itself.
-    public var expected: Int
+    package var expected: Int
     /// The members with which the formed cluster began.
-    public var founders: [Member]
+    package var founders: [Member]
     /// Whether the sender asks to join an existing cluster.
-    public var isJoining = false
+    package var isJoining = false
     /// The sender's current start; nil from versions that don't count their starts.
-    public var run: NodeRun?
+    package var run: NodeRun?
 
     /// Creates the view of a node that is not joining.
-    public init(member: Member, clusterID: String?, members: [Member], expected: Int, founders: [Member] = []) {
+    package init(member: Member, clusterID: String?, members: [Member], expected: Int, founders: [Member] = []) {
         self.member = member
         self.clusterID = clusterID
         self.members = members
@@ -30,38 +30,38 @@ public struct PeerView: Hashable, Sendable {
 }
 
 /// A cluster with a fixed identity, and its members as far as this node knows them.
-public struct FormedCluster: Hashable, Sendable {
+package struct FormedCluster: Hashable, Sendable {
     /// The cluster's id, which never changes.
-    public var id: String
+    package var id: String
     /// The newest membership that this node knows.
-    public private(set) var membership: ClusterMembership
+    package private(set) var membership: ClusterMembership
     /// The members that its logs start from.
-    public var founders: [Member]
+    package var founders: [Member]
 
     /// A cluster that has just formed.
-    public init(id: String, members: [Member]) {
+    package init(id: String, members: [Member]) {
         self.init(id: id, founders: members, membership: ClusterMembership(founders: members))
     }
 
     /// Creates a cluster whose members may differ from its founders.
-    public init(id: String, founders: [Member], membership: ClusterMembership) {
+    package init(id: String, founders: [Member], membership: ClusterMembership) {
         self.id = id
         self.founders = founders.sorted { $0.id < $1.id }
         self.membership = membership
     }
 
     /// The current members, sorted by id.
-    public var members: [Member] { membership.members.map(\.member).sorted { $0.id < $1.id } }
+    package var members: [Member] { membership.members.map(\.member).sorted { $0.id < $1.id } }
 
     /// Adopts a membership if its version is newer, and returns whether it did.
-    public mutating func take(_ newer: ClusterMembership) -> Bool {
+    package mutating func take(_ newer: ClusterMembership) -> Bool {
         guard newer.version > membership.version else { return false }
         membership = newer
         return true
     }
 
     /// Returns whether the member with this name and data folder was removed.
-    public func hasRemoved(_ member: Member) -> Bool {
+    package func hasRemoved(_ member: Member) -> Bool {
         membership.removed.contains { $0.name == member.name && $0.incarnation == member.incarnation }
     }
 
@@ -75,7 +75,7 @@ public struct FormedCluster: Hashable, Sendable {
 
     /// Returns the refusal to send to a caller, or nil if it is admitted. Only a removed member learns the actual
     /// reason.
-    public func told(_ view: PeerView) -> String? {
+    package func told(_ view: PeerView) -> String? {
         guard let refusal = refusal(of: view) else { return nil }
         return hasRemoved(view.member) ? refusal : Self.refusalMessage(to: view.member.name)
     }
@@ -83,7 +83,7 @@ public struct FormedCluster: Hashable, Sendable {
     /// Returns the reason for refusing a node, for the log; nil if it is admitted.
     ///
     /// The check catches mistakes, not attacks: anyone who knows a member's name and incarnation passes.
-    public func refusal(of view: PeerView) -> String? {
+    package func refusal(of view: PeerView) -> String? {
         let name = view.member.name
         if let other = view.clusterID, other != id {
             return "\(name) belongs to cluster \(other), this is cluster \(id); point it at its own cluster's nodes"
@@ -108,17 +108,17 @@ public struct FormedCluster: Hashable, Sendable {
 }
 
 /// A cluster in the making, as one of its future members sees it.
-public struct Formation: Sendable {
+package struct Formation: Sendable {
     /// This node.
-    public let member: Member
+    package let member: Member
     /// The number of founding nodes, including this one.
-    public let expected: Int
+    package let expected: Int
     /// This node waits until somebody adds it to the cluster that its peers belong to.
-    public let isJoining: Bool
+    package let isJoining: Bool
     private var heard: [PeerView] = []
 
     /// Starts a formation with no known peers. `expected` must be at least 1.
-    public init(member: Member, expected: Int, isJoining: Bool = false) {
+    package init(member: Member, expected: Int, isJoining: Bool = false) {
         precondition(expected >= 1, "a cluster has at least one node")
         self.member = member
         self.expected = expected
@@ -126,12 +126,12 @@ public struct Formation: Sendable {
     }
 
     /// This node and the peers that it knows, sorted by name.
-    public var known: [Member] {
+    package var known: [Member] {
         (heard.map(\.member) + [member]).sorted { $0.name < $1.name }
     }
 
     /// Records a peer's handshake. Returns why the two nodes can't form a cluster, or nil if they can.
-    public mutating func hear(_ view: PeerView) -> String? {
+    package mutating func hear(_ view: PeerView) -> String? {
         if isJoining {
             // Ignore the address: this node may have restarted at another one since it was added.
             guard view.clusterID != nil,
@@ -169,7 +169,7 @@ public struct Formation: Sendable {
     }
 
     /// Returns the refusal to send to a peer. It names neither this node nor other peers.
-    public func told(_ view: PeerView) -> String {
+    package func told(_ view: PeerView) -> String {
         if view.member.name == member.name { return "two nodes have the same name; give each its own --id" }
         if view.expected != expected {
             return "it expects \(view.expected) nodes and the node there expects \(expected); name the same nodes in "
@@ -180,7 +180,7 @@ public struct Formation: Sendable {
 
     /// The formed cluster, or nil until then. It forms when all expected nodes report the same members, or when a node
     /// of an existing cluster lists this node as a member.
-    public var outcome: FormedCluster? {
+    package var outcome: FormedCluster? {
         if let formed = heard.first(where: { $0.clusterID != nil }), let id = formed.clusterID {
             let founders = formed.founders.isEmpty ? formed.members : formed.founders
             // The roles come later from the controller's log. Version 0 is older than any entry there.

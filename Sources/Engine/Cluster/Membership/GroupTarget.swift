@@ -1,24 +1,24 @@
 // A group's desired membership from the controller's log: all members of the cluster, or a partition's assigned
 // replicas. The group's leader reconciles its configuration with it step by step.
-public import Raft
+package import Raft
 
 /// The desired members of one group.
-public struct GroupTarget: Hashable, Sendable {
+package struct GroupTarget: Hashable, Sendable {
     /// The index of the controller entry that set this target; 0 for the founders.
-    public var version: UInt64
+    package var version: UInt64
     /// The desired voters, in ascending order.
-    public var voters: [NodeID]
+    package var voters: [NodeID]
     /// The desired learners, in ascending order.
-    public var learners: [NodeID]
+    package var learners: [NodeID]
     /// Nodes that still hold a replica and give it up once no configuration has them any more.
-    public var leaving: [NodeID]
+    package var leaving: [NodeID]
     /// The node that should lead whenever it can; nil means any voter.
-    public var preferredLeader: NodeID?
+    package var preferredLeader: NodeID?
     /// Whether the controller must learn that the target is reached, even if no node is leaving.
     package var isAwaited: Bool = false
 
     /// Creates a target and sorts its voters and learners.
-    public init(
+    package init(
         version: UInt64, voters: [NodeID], learners: [NodeID] = [], leaving: [NodeID] = [],
         preferredLeader: NodeID? = nil
     ) {
@@ -30,12 +30,12 @@ public struct GroupTarget: Hashable, Sendable {
     }
 
     /// The configuration of a group that has reached this target.
-    public var configuration: Configuration { Configuration(voters: voters, learners: learners) }
+    package var configuration: Configuration { Configuration(voters: voters, learners: learners) }
 
     func contains(_ node: NodeID) -> Bool { voters.contains(node) || learners.contains(node) }
 }
 
 extension ClusterMembership {
     /// The target of groups that have a replica on every member.
-    public var target: GroupTarget { GroupTarget(version: version, voters: voters, learners: learners) }
+    package var target: GroupTarget { GroupTarget(version: version, voters: voters, learners: learners) }
 }

@@ -2,19 +2,19 @@
 // is trimmed up to that entry. Later changes exist only in the log, as membership frames. Calls block, so the host's
 // thread never makes them.
 import Base
-public import FileIO
-public import Raft
-public import SegmentedLog
+package import FileIO
+package import Raft
+package import SegmentedLog
 
 /// A group's members as of one entry, and the later changes that were in the log at startup or were applied since.
-public struct MembershipHistory: Sendable {
+package struct MembershipHistory: Sendable {
     /// The entry at which the history starts, with the members as of that entry.
-    public private(set) var base: (index: LogIndex, membership: GroupMembership)
+    package private(set) var base: (index: LogIndex, membership: GroupMembership)
     /// The changes after the base in log order, committed or not.
-    public private(set) var changes: [(index: LogIndex, change: VersionedChange)]
+    package private(set) var changes: [(index: LogIndex, change: VersionedChange)]
 
     /// Creates a history from a base and the changes after it.
-    public init(
+    package init(
         base: (index: LogIndex, membership: GroupMembership), changes: [(index: LogIndex, change: VersionedChange)] = []
     ) {
         self.base = base
@@ -22,14 +22,14 @@ public struct MembershipHistory: Sendable {
     }
 
     /// The members as of entry `index`, which must not lie before the base.
-    public func membership(asOf index: LogIndex) -> GroupMembership {
+    package func membership(asOf index: LogIndex) -> GroupMembership {
         var membership = base.membership
         for (position, change) in changes where position <= index { membership = membership.applying(change) }
         return membership
     }
 
     /// Moves the base up to `index`.
-    public mutating func fold(through index: LogIndex) {
+    package mutating func fold(through index: LogIndex) {
         guard index > base.index else { return }
         base = (index, membership(asOf: index))
         changes.removeAll { $0.index <= index }
@@ -48,24 +48,24 @@ public struct MembershipHistory: Sendable {
 }
 
 /// The file `<group>.members`: `"SGM1" | u64 index | u32 length | membership | CRC-32C of all before`.
-public struct MembershipFile: Sendable {
+package struct MembershipFile: Sendable {
     private static let magic = Array("SGM1".utf8)
     private static let entriesBytesMax = 1 << 20
 
     /// The path of the file.
-    public let path: String
+    package let path: String
     /// The file system that holds the file.
-    public let fileSystem: any FileSystem
+    package let fileSystem: any FileSystem
 
     /// Creates a handle without touching the disk.
-    public init(path: String, fileSystem: any FileSystem) {
+    package init(path: String, fileSystem: any FileSystem) {
         self.path = path
         self.fileSystem = fileSystem
     }
 
     /// Reads the base and adds the changes from `log`. If the file is missing, stores `initial` as the base.
     /// - Throws: if I/O fails, the file is damaged or does not fit the log, or a change can't be decoded.
-    public func open(initial: GroupMembership, log: SegmentedLog) throws(SegmentedLogError) -> MembershipHistory {
+    package func open(initial: GroupMembership, log: SegmentedLog) throws(SegmentedLogError) -> MembershipHistory {
         let base: (index: LogIndex, membership: GroupMembership)
         if let stored = try load() {
             base = stored
@@ -109,7 +109,7 @@ public struct MembershipFile: Sendable {
     }
 
     /// Whether the file is there, whatever it holds.
-    public var exists: Bool {
+    package var exists: Bool {
         get throws(SegmentedLogError) {
             do throws(FileIOError) {
                 return try fileSystem.exists(path)
@@ -121,7 +121,7 @@ public struct MembershipFile: Sendable {
 
     /// Reads the base; nil if the file does not exist.
     /// - Throws: if the file is unreadable or damaged.
-    public func load() throws(SegmentedLogError) -> (index: LogIndex, membership: GroupMembership)? {
+    package func load() throws(SegmentedLogError) -> (index: LogIndex, membership: GroupMembership)? {
         let bytes: [UInt8]?
         do throws(FileIOError) {
             bytes = try fileSystem.readFile(path, bytesMax: Self.entriesBytesMax)
@@ -139,7 +139,7 @@ public struct MembershipFile: Sendable {
     }
 
     /// Replaces the base; durable on return. Must come before the log gives up entries that the new base covers.
-    public func store(index: LogIndex, membership: GroupMembership) throws(SegmentedLogError) {
+    package func store(index: LogIndex, membership: GroupMembership) throws(SegmentedLogError) {
         do throws(FileIOError) {
             try fileSystem.replaceFile(path, with: Self.encode(index: index, membership: membership))
         } catch {

@@ -4,16 +4,16 @@
 import Raft
 
 /// A leader's report that its group has reached the desired membership.
-public struct ReachedTarget: Hashable, Sendable {
+package struct ReachedTarget: Hashable, Sendable {
     /// The maximum number of groups in one report. The others follow in the next report.
-    public static let countMax: Int = 4096
+    package static let countMax: Int = 4096
     /// The group that reached its target.
-    public var group: GroupID
+    package var group: GroupID
     /// The ``GroupTarget/version`` that the group reached.
-    public var version: UInt64
+    package var version: UInt64
 
     /// Creates a report for one group.
-    public init(group: GroupID, version: UInt64) {
+    package init(group: GroupID, version: UInt64) {
         self.group = group
         self.version = version
     }

@@ -5,7 +5,7 @@ import Base
 import Raft
 
 /// The message kind and group of a heartbeat. A heartbeat supersedes earlier ones with the same key.
-public struct HeartbeatKey: Hashable, Sendable {
+package struct HeartbeatKey: Hashable, Sendable {
     private var kind: UInt8
     private var group: UInt64
 
@@ -14,7 +14,7 @@ public struct HeartbeatKey: Hashable, Sendable {
     /// Returns the keys of a batch that holds only heartbeats and their responses; nil for any other batch.
     ///
     /// - Complexity: O(messages), ends at the first one that is something else.
-    public static func all(in batch: [UInt8]) -> Set<HeartbeatKey>? {
+    package static func all(in batch: [UInt8]) -> Set<HeartbeatKey>? {
         var reader = ByteReader(batch[...])
         var keys: Set<HeartbeatKey> = []
         while !reader.isAtEnd {

@@ -5,7 +5,7 @@ import Raft
 import SegmentedLog
 
 /// Encoded messages for one peer on one lane, in parts that follow each other on the wire.
-public struct PeerBatch: Sendable {
+package struct PeerBatch: Sendable {
     fileprivate enum Content {
         case whole([UInt8])
         case parts([[UInt8]])
@@ -13,12 +13,12 @@ public struct PeerBatch: Sendable {
 
     private let content: Content
     /// The total size of the parts in bytes.
-    public let byteCount: Int
+    package let byteCount: Int
     /// The backlog in which the batch is counted while it waits in the transport.
     package var backlog: PeerBacklog?
 
     /// Creates a batch with a single part.
-    public init(_ bytes: [UInt8]) {
+    package init(_ bytes: [UInt8]) {
         (content, byteCount) = (.whole(bytes), bytes.count)
     }
 
@@ -27,7 +27,7 @@ public struct PeerBatch: Sendable {
     }
 
     /// The parts, in wire order.
-    public var chunks: [[UInt8]] {
+    package var chunks: [[UInt8]] {
         switch content {
         case .whole(let bytes): [bytes]
         case .parts(let parts): parts
@@ -43,7 +43,7 @@ public struct PeerBatch: Sendable {
     package func beginWaiting() -> PeerBacklog.Share? { backlog?.add(byteCount) }
 
     /// The batch as one array. Copies if there are several parts.
-    public var joined: [UInt8] {
+    package var joined: [UInt8] {
         if case .whole(let bytes) = content { return bytes }
         var bytes: [UInt8] = []
         bytes.reserveCapacity(byteCount)

@@ -1,7 +1,7 @@
 // A peer's batch on its way from the thread that has received and decoded it to the host.
 
 /// A batch of a peer's messages, checked.
-public struct ReceivedMessages: Sendable {
+package struct ReceivedMessages: Sendable {
     /// Nil when anything in the batch is malformed.
     let messages: [PeerMessage]?
     let byteCount: Int

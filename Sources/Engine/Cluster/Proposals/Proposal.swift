@@ -1,32 +1,32 @@
 // A client's command on its way into a log, and the one answer that it gets: its result, "not applied", or, when nobody
 // can know, "unknown".
 package import Raft
-public import SegmentedLog
+package import SegmentedLog
 
 /// A command to replicate, with the callback that receives its answer.
-public struct Proposal: Sendable {
+package struct Proposal: Sendable {
     /// The point at which a proposal is answered.
-    public enum Wait: Hashable, Sendable {
+    package enum Wait: Hashable, Sendable {
         /// Answer when the entry is committed and applied.
         case applied
         /// Answer when the entry is in the leader's own log.
         case appended
     }
     /// The encoded command.
-    public var payload: [UInt8]
+    package var payload: [UInt8]
     /// The number of commands in the payload. In a joined entry, it offsets the answers of later proposals.
-    public var operations: UInt32
+    package var operations: UInt32
     /// When the proposer gets its answer.
-    public var wait: Wait
+    package var wait: Wait
     /// Whether a follower may hand it to the leader.
-    public var mayForward: Bool
+    package var mayForward: Bool
     /// Whether this node built the payload from validated values, so that the state machine need not validate it.
-    public var isChecked = false
+    package var isChecked = false
     /// The frame kind of the entry; nil means the state machine's own kind.
     ///
     /// A proposal of another kind gets its own entry, takes no record offsets and skips admission; see
     /// ``StateMachine/observe(_:)``. It is never forwarded, because a peer would mistake it for a command.
-    public var frameKind: FrameKind? {
+    package var frameKind: FrameKind? {
         didSet { if frameKind != nil { mayForward = false } }
     }
     /// Whether the proposal may overtake parked ones. Set for the command that raises the feature level, and for
@@ -45,14 +45,14 @@ public struct Proposal: Sendable {
     /// When the client's write reached this node, by the ``WriteTimer``; 0 if its stages are not timed.
     package var arrival: UInt64 = 0
     /// The ``FeatureLevel`` that the cluster must reach before the command is proposed.
-    public var requiredLevel: UInt32
+    package var requiredLevel: UInt32
     /// Whether the proposal waits for the required level. If false, it fails with ``RequestError/Invalid/unsupported``
     /// as soon as an older member is known.
-    public var waitsForLevel = true
+    package var waitsForLevel = true
     /// A payload to propose instead while some member can't read the normal one.
-    public var olderForm: [UInt8]?
+    package var olderForm: [UInt8]?
     /// Receives the answer. The host calls it exactly once.
-    public var completion: @Sendable (Result<UInt64, RequestError>) -> Void
+    package var completion: @Sendable (Result<UInt64, RequestError>) -> Void
     /// If set, it receives the answers of all commands, and `completion` only a failure of the whole proposal.
     var eachCompletion: (@Sendable (Result<[CommandAnswer], RequestError>) -> Void)?
     /// The account charged with the proposal's bytes until it is answered.
@@ -60,14 +60,14 @@ public struct Proposal: Sendable {
     /// The payload may be replaced or handed to the log before the answer, so its size does not tell the refund.
     private var chargedBytes: Int = 0
     /// Nanoseconds that a proposal which can't be forwarded waits for a leader to be known before it is refused.
-    public var leaderPatience: UInt64
+    package var leaderPatience: UInt64
     /// The time on the host's clock at which the proposal times out; set when the host accepts it.
     private(set) var deadline: UInt64 = 0
     /// The time until which the proposal may wait for a leader; set when the host accepts it.
     private(set) var leaderDeadline: UInt64 = 0
 
     /// Creates a proposal. `completion` is called exactly once, with the command's result or an error.
-    public init(
+    package init(
         payload: [UInt8], operations: UInt32 = 1, wait: Wait = .applied, mayForward: Bool = true,
         leaderPatience: UInt64 = 0, requiredLevel: UInt32 = 0,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void

@@ -1,9 +1,9 @@
 // A client's read, waiting until the local state is fresh enough.
 
 /// A request to be notified when a group's local state is fresh enough to read.
-public struct ReadRequest: Sendable {
+package struct ReadRequest: Sendable {
     /// The condition under which a read may be served.
-    public enum Mode: Hashable, Sendable {
+    package enum Mode: Hashable, Sendable {
         /// A majority confirmed the leader after the read arrived (ReadIndex).
         case confirmed
         /// The leader's lease holds; where it does not, as ``confirmed``. Needs `RaftCore.Settings.leaseReads`.
@@ -15,11 +15,11 @@ public struct ReadRequest: Sendable {
         case local
     }
     /// The freshness that this read requires.
-    public var mode: Mode
+    package var mode: Mode
     /// Called with success when the local state is fresh enough. If reading may block, read on another thread.
-    public var completion: @Sendable (Result<Void, RequestError>) -> Void
+    package var completion: @Sendable (Result<Void, RequestError>) -> Void
     /// Nanoseconds after which the read is given up; never more than the host's own limit.
-    public var patience: UInt64
+    package var patience: UInt64
     /// The reads of clients that share this request, for the counters.
     package var count: UInt64 = 1
     /// Whether the read retries, possibly with another leader, when its confirmation is lost. Otherwise it fails.
@@ -27,7 +27,7 @@ public struct ReadRequest: Sendable {
     private(set) var deadline: UInt64 = 0
 
     /// Creates a read request, which is linearizable by default. `patience` is in nanoseconds.
-    public init(
+    package init(
         _ mode: Mode = .confirmed, patience: UInt64 = .max,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {

@@ -5,7 +5,7 @@ import Memory
 import Synchronization
 
 /// A thread-safe pool of buffers for snapshot chunks.
-public final class ChunkPool: Sendable {
+package final class ChunkPool: Sendable {
     /// The size of a slot. Chunks of the default ``SnapshotSettings/chunkBytes`` fit; a larger chunk gets its own
     /// allocation.
     static let slotBytes = PageSource.hugePageBytes / 4
@@ -56,7 +56,7 @@ public final class ChunkPool: Sendable {
     private let memory: MemoryBudget
 
     /// Creates an empty pool.
-    public init() { memory = .unlimited }
+    package init() { memory = .unlimited }
 
     package init(memory: MemoryBudget) { self.memory = memory }
 

@@ -5,17 +5,17 @@ import FileIO
 import Raft
 
 /// The header of a batch that holds exactly one chunk (Docs/Formats/snapshot.md).
-public struct ChunkHead: Sendable {
+package struct ChunkHead: Sendable {
     /// The size of the header in bytes.
-    public static let byteCount = 38
+    package static let byteCount = 38
 
     /// A message with a chunk without bytes.
     let message: SnapshotMessage
     /// Bytes of the chunk.
-    public let chunkByteCount: Int
+    package let chunkByteCount: Int
 
     /// Parses the first bytes of a batch of `batchBytes` bytes; nil unless the batch is a single chunk.
-    public init?(_ bytes: [UInt8], batchBytes: Int) {
+    package init?(_ bytes: [UInt8], batchBytes: Int) {
         guard bytes.count == Self.byteCount, batchBytes > Self.byteCount,
             let message = PeerCodec.decodeChunkHead(bytes[...], batchBytes: batchBytes)
         else { return nil }
@@ -25,7 +25,7 @@ public struct ChunkHead: Sendable {
 }
 
 /// A received chunk and its head.
-public final class ReceivedChunk: @unchecked Sendable {
+package final class ReceivedChunk: @unchecked Sendable {
     // Unchecked: the slot's memory and `checksum` are changed by `fill` only, before the chunk is handed to anybody.
     let head: ChunkHead
     let pool: ChunkPool
@@ -36,7 +36,7 @@ public final class ReceivedChunk: @unchecked Sendable {
     private static let blockBytes = 128 << 10
 
     /// Acquires a buffer for the chunk from `pool`. Call ``fill(_:)`` next.
-    public init(_ head: ChunkHead, from pool: ChunkPool) {
+    package init(_ head: ChunkHead, from pool: ChunkPool) {
         self.head = head
         self.pool = pool
         let alignment = FileCaching.alignmentBytes
@@ -48,7 +48,7 @@ public final class ReceivedChunk: @unchecked Sendable {
     private var memory: UnsafeMutableRawBufferPointer { slot.memory }
 
     /// Calls `read` to fill each block of the buffer. Returns false as soon as `read` does.
-    public func fill(_ read: (UnsafeMutableRawBufferPointer) -> Bool) -> Bool {
+    package func fill(_ read: (UnsafeMutableRawBufferPointer) -> Bool) -> Bool {
         for start in stride(from: 0, to: head.chunkByteCount, by: Self.blockBytes) {
             let end = min(start + Self.blockBytes, head.chunkByteCount)
             let block = UnsafeMutableRawBufferPointer(rebasing: memory[start..<end])
@@ -60,7 +60,7 @@ public final class ReceivedChunk: @unchecked Sendable {
     }
 
     /// Copies a chunk out of a batch; nil unless the batch is a single chunk.
-    public convenience init?(batch: [UInt8], from pool: ChunkPool) {
+    package convenience init?(batch: [UInt8], from pool: ChunkPool) {
         guard let head = ChunkHead(Array(batch.prefix(ChunkHead.byteCount)), batchBytes: batch.count) else {
             return nil
         }

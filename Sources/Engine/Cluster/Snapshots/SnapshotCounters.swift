@@ -2,7 +2,7 @@
 import Synchronization
 
 /// Counts snapshot transfers and log trims since the node started.
-public final class SnapshotCounters: Sendable {
+package final class SnapshotCounters: Sendable {
     private let sentCount = Atomic<UInt64>(0)
     private let receivedCount = Atomic<UInt64>(0)
     private let failedCount = Atomic<UInt64>(0)
@@ -11,20 +11,20 @@ public final class SnapshotCounters: Sendable {
     private let compactionCount = Atomic<UInt64>(0)
 
     /// Creates counters at zero.
-    public init() {}
+    package init() {}
 
     /// Snapshots that another member has installed, or whose entries it turned out to have.
-    public var sent: UInt64 { sentCount.load(ordering: .relaxed) }
+    package var sent: UInt64 { sentCount.load(ordering: .relaxed) }
     /// Snapshots installed here.
-    public var received: UInt64 { receivedCount.load(ordering: .relaxed) }
+    package var received: UInt64 { receivedCount.load(ordering: .relaxed) }
     /// Transfers that failed, timed out or lost their peer, in either direction.
-    public var failed: UInt64 { failedCount.load(ordering: .relaxed) }
+    package var failed: UInt64 { failedCount.load(ordering: .relaxed) }
     /// Bytes of chunk messages handed to the network, including their headers.
-    public var bytesSent: UInt64 { sentByteCount.load(ordering: .relaxed) }
+    package var bytesSent: UInt64 { sentByteCount.load(ordering: .relaxed) }
     /// Bytes of files written after they were received.
-    public var bytesReceived: UInt64 { receivedByteCount.load(ordering: .relaxed) }
+    package var bytesReceived: UInt64 { receivedByteCount.load(ordering: .relaxed) }
     /// Times that a log was cut at its beginning.
-    public var compactions: UInt64 { compactionCount.load(ordering: .relaxed) }
+    package var compactions: UInt64 { compactionCount.load(ordering: .relaxed) }
 
     func noteSent() { sentCount.wrappingAdd(1, ordering: .relaxed) }
     func noteReceived() { receivedCount.wrappingAdd(1, ordering: .relaxed) }

@@ -1,7 +1,7 @@
 // Reads chunks of a checkpoint for the sender. Calls block and run on a background thread.
 import Base
 import CEngine
-public import FileIO
+package import FileIO
 import Raft
 
 enum SnapshotFiles {
@@ -78,7 +78,7 @@ enum SnapshotFiles {
 
 extension SnapshotManifest.File {
     /// Describes a file by reading it.
-    public init(_ name: String, in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) {
+    package init(_ name: String, in folder: String, _ fileSystem: any FileSystem) throws(FileIOError) {
         let file = try fileSystem.open(folder + "/" + name, .read)
         let size = try file.size()
         self.init(name: name, byteCount: size, checksum: try SnapshotFiles.checksum(of: file, count: size))

@@ -1,21 +1,21 @@
 // Describes a snapshot: its log position, membership and files. The same encoding starts a transfer and, with a header,
 // records an unfinished installation on disk (Docs/Formats/snapshot.md).
 import Base
-public import Raft
+package import Raft
 
 /// The description of one snapshot.
-public struct SnapshotManifest: Hashable, Sendable {
+package struct SnapshotManifest: Hashable, Sendable {
     /// One file of a snapshot.
-    public struct File: Hashable, Sendable {
+    package struct File: Hashable, Sendable {
         /// A plain name, without folder.
-        public var name: String
+        package var name: String
         /// The file's size in bytes.
-        public var byteCount: UInt64
+        package var byteCount: UInt64
         /// The CRC-32C of the whole file. It detects damage but does not identify a file: all files that end with their
         /// own CRC-32C, as many of ours do, have the same checksum.
-        public var checksum: UInt32
+        package var checksum: UInt32
         /// Describes a file whose size and checksum are known.
-        public init(name: String, byteCount: UInt64, checksum: UInt32) {
+        package init(name: String, byteCount: UInt64, checksum: UInt32) {
             self.name = name
             self.byteCount = byteCount
             self.checksum = checksum
@@ -23,20 +23,20 @@ public struct SnapshotManifest: Hashable, Sendable {
     }
 
     /// The storage format of the files. The receiver must use the same one.
-    public var format: String
+    package var format: String
     /// The checkpoint's id, counted up from a random seed. Files of an earlier attempt are reused only if it matches.
-    public var checkpoint: UInt64
+    package var checkpoint: UInt64
     /// The last entry that the files cover.
-    public var point: SnapshotPoint
+    package var point: SnapshotPoint
     /// Offset of the next record after `point`; 0 where entries hold no records.
-    public var nextOffset: UInt64
+    package var nextOffset: UInt64
     /// The members as of `point`.
-    public var membership: GroupMembership
+    package var membership: GroupMembership
     /// The snapshot's files, in transfer order.
-    public var files: [File]
+    package var files: [File]
 
     /// Creates a manifest from its fields.
-    public init(
+    package init(
         format: String, checkpoint: UInt64, point: SnapshotPoint, nextOffset: UInt64 = 0, membership: GroupMembership,
         files: [File]
     ) {
@@ -49,7 +49,7 @@ public struct SnapshotManifest: Hashable, Sendable {
     }
 
     /// The total size of the files in bytes.
-    public var byteCount: UInt64 { files.reduce(0) { $0 + $1.byteCount } }
+    package var byteCount: UInt64 { files.reduce(0) { $0 + $1.byteCount } }
 
     /// The remaining bytes of the `wanted` files, starting at `offset` in the first.
     func byteCount(of wanted: ArraySlice<WantedFile>, from offset: UInt64) -> UInt64 {
@@ -116,7 +116,7 @@ public struct SnapshotManifest: Hashable, Sendable {
     private static let version: UInt32 = 2
 
     /// The manifest as a file: `magic u64 | version u32 | manifest | CRC-32C of all before u32`.
-    public var fileBytes: [UInt8] {
+    package var fileBytes: [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.magic)
         writer.write(Self.version)
@@ -126,7 +126,7 @@ public struct SnapshotManifest: Hashable, Sendable {
     }
 
     /// Decodes a manifest file; nil if it is damaged or of another version.
-    public init?(fileBytes: [UInt8]) {
+    package init?(fileBytes: [UInt8]) {
         guard fileBytes.count > 16 else { return nil }
         let body = fileBytes.count - 4
         let checksum = fileBytes.prefix(body).checksum()

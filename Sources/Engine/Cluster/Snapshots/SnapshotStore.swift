@@ -1,13 +1,13 @@
 // The interface to a state machine's files, for trimming its log and sending snapshots. Blocking calls never run on the
 // host's thread.
 package import Base
-public import FileIO
-public import Raft
-public import SegmentedLog
+package import FileIO
+package import Raft
+package import SegmentedLog
 
 /// The files behind a state machine. The throwing methods block, and calls may overlap: snapshot tasks, the log writer
 /// and backups run on different threads.
-public protocol SnapshotStore: AnyObject, Sendable {
+package protocol SnapshotStore: AnyObject, Sendable {
     /// The file system that holds the files.
     var fileSystem: any FileSystem { get }
     /// The name of the storage format. A member with another format can't use the files.
@@ -49,11 +49,11 @@ public protocol SnapshotStore: AnyObject, Sendable {
 
 extension SnapshotStore {
     /// By default, only the snapshot settings limit the retained log.
-    public var logRetainedBytesMax: UInt64 { .max }
+    package var logRetainedBytesMax: UInt64 { .max }
     /// By default, the log is trimmed by size.
-    public var firstIndexKept: LogIndex? { nil }
+    package var firstIndexKept: LogIndex? { nil }
     /// By default, leftover files may exist.
-    public var mayHaveLeftovers: Bool { true }
+    package var mayHaveLeftovers: Bool { true }
 }
 
 /// Files that hold a second copy of what the log says. The log then gives way when disk space is needed.
@@ -78,17 +78,17 @@ package protocol ScrubbedSnapshotStore: SnapshotStore {
 }
 
 /// A checkpoint on disk.
-public struct SnapshotCheckpoint: Hashable, Sendable {
+package struct SnapshotCheckpoint: Hashable, Sendable {
     /// The folder that holds the checkpoint's files.
-    public var folder: String
+    package var folder: String
     /// The last entry that the files cover.
-    public var point: SnapshotPoint
+    package var point: SnapshotPoint
     /// Offset of the next record after `point`; 0 where entries hold no records.
-    public var nextOffset: UInt64
+    package var nextOffset: UInt64
     /// The files in the folder.
-    public var files: [SnapshotManifest.File]
+    package var files: [SnapshotManifest.File]
     /// Describes an existing checkpoint.
-    public init(folder: String, point: SnapshotPoint, nextOffset: UInt64 = 0, files: [SnapshotManifest.File]) {
+    package init(folder: String, point: SnapshotPoint, nextOffset: UInt64 = 0, files: [SnapshotManifest.File]) {
         self.folder = folder
         self.point = point
         self.nextOffset = nextOffset
@@ -97,9 +97,9 @@ public struct SnapshotCheckpoint: Hashable, Sendable {
 }
 
 /// An error of a snapshot task.
-public struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
+package struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
     /// A message that gives the cause.
-    public var description: String
+    package var description: String
     /// The bytes that the disk lacks for a snapshot, if that is the cause.
     var lackingBytes: UInt64?
     /// Whether a scrub has found a file altered, missing or unreadable (EIO). Other failures prove nothing.
@@ -108,7 +108,7 @@ public struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
     package var mayPass: Bool = false
 
     /// Creates a failure with a message.
-    public init(_ description: String) { self.description = description }
+    package init(_ description: String) { self.description = description }
 
     package init(_ description: String, isDamage: Bool, mayPass: Bool) {
         (self.description, self.isDamage, self.mayPass) = (description, isDamage, mayPass)
@@ -116,17 +116,17 @@ public struct SnapshotFailure: Error, Sendable, CustomStringConvertible {
 }
 
 /// A group's background task: it reads, writes or checks snapshot files, or trims the log.
-public struct SnapshotTask: Sendable {
+package struct SnapshotTask: Sendable {
     /// The number of independent tasks worth running at once: the disk writes one chunk while a thread prepares the
     /// next.
-    public static let independentMax = 2
+    package static let independentMax = 2
 
     /// The group that submitted the task.
-    public let group: GroupID
+    package let group: GroupID
     /// Whether the task may run concurrently with other tasks and overtake them.
-    public let isIndependent: Bool
+    package let isIndependent: Bool
     /// Sends an encoded message to a member on the snapshot lane. May drop it; must not block.
-    public typealias Send = (_ message: [UInt8], _ peer: NodeID) -> Void
+    package typealias Send = (_ message: [UInt8], _ peer: NodeID) -> Void
     private let body: @Sendable (Send) -> SnapshotOutcome
 
     init(group: GroupID, isIndependent: Bool = false, _ body: @escaping @Sendable () -> SnapshotOutcome) {
@@ -141,11 +141,11 @@ public struct SnapshotTask: Sendable {
 
     /// Runs the task. Call it on a thread that may block, in submission order unless the task is independent.
     /// - Parameter send: sends a chunk on the same thread, while it is still in the CPU cache.
-    public func perform(_ send: Send) -> SnapshotOutcome { body(send) }
+    package func perform(_ send: Send) -> SnapshotOutcome { body(send) }
 }
 
 /// How a ``SnapshotTask`` ended. Goes back to the group that asked for it.
-public struct SnapshotOutcome: Sendable {
+package struct SnapshotOutcome: Sendable {
     enum Content: Sendable {
         case trimmed(SnapshotFailure?)
         case checkpointed(Result<SnapshotCheckpoint, SnapshotFailure>)
@@ -166,7 +166,7 @@ public struct SnapshotOutcome: Sendable {
 }
 
 /// The installation of a received snapshot, as part of a ``StorageRequest``.
-public struct SnapshotInstall: Sendable {
+package struct SnapshotInstall: Sendable {
     var store: any SnapshotStore
     var manifest: SnapshotManifest
 

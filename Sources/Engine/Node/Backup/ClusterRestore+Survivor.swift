@@ -2,8 +2,8 @@
 // keeps no damage. Blocks; the node must not be running.
 import Base
 import Broker
-public import Cluster
-public import FileIO
+package import Cluster
+package import FileIO
 import Raft
 import SegmentedLog
 import Storage
@@ -20,7 +20,7 @@ extension ClusterRestore {
     ///   - clusterID: the new cluster's id, which must differ from the old one.
     ///   - fileSystem: holds the data folder.
     /// - Returns: the new membership, and the partitions that had no replica on this node.
-    public static func takeOver(
+    package static func takeOver(
         _ directory: String, member: Member, founders: [Member], clusterID: String, fileSystem: any FileSystem
     ) throws -> (membership: ClusterMembership, lost: [String]) {
         let outcome = try takeOver(

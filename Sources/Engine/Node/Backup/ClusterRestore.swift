@@ -3,33 +3,33 @@
 // times, so every counter jumps ahead (NumberGaps.swift), and no committed offset stays beyond its log's end. The
 // folder must be empty and unused, and the caller must have verified the files' checksums. Blocks.
 import Base
-public import Broker
-public import Cluster
+package import Broker
+package import Cluster
 import ConsumerGroups
-public import FileIO
-public import Raft
+package import FileIO
+package import Raft
 import SegmentedLog
 import Storage
 
 /// Restores a cluster's groups from a backup into a data folder.
-public struct ClusterRestore {
+package struct ClusterRestore {
     /// One group in the backup.
-    public struct Group: Sendable {
+    package struct Group: Sendable {
         /// The Raft group's id.
-        public var id: GroupID
+        package var id: GroupID
         /// The format of the files; see ``GroupBackup/format``.
-        public var format: String
+        package var format: String
         /// The entry after which the restored log starts; see ``GroupBackup/point``.
-        public var point: SnapshotPoint
+        package var point: SnapshotPoint
         /// The offset of the first record after `point`.
-        public var nextOffset: UInt64
+        package var nextOffset: UInt64
         /// The folder that holds the group's backup files.
-        public var folder: String
+        package var folder: String
         /// The names of the files in `folder`.
-        public var files: [String]
+        package var files: [String]
 
         /// Describes one group of a backup.
-        public init(
+        package init(
             id: GroupID, format: String, point: SnapshotPoint, nextOffset: UInt64, folder: String, files: [String]
         ) {
             self.id = id
@@ -73,7 +73,7 @@ public struct ClusterRestore {
     private let state: ControllerSnapshot
 
     /// The members that the new cluster begins with.
-    public var membership: ClusterMembership { state.state.membership }
+    package var membership: ClusterMembership { state.state.membership }
 
     /// Prepares a restore without writing anything.
     /// - Parameters:
@@ -82,7 +82,7 @@ public struct ClusterRestore {
     ///   - clusterID: the new cluster's id. It must differ from the old one, so that old and new nodes never connect.
     ///   - controller: the old controller's state.
     ///   - fileSystem: holds the backup and the data folder.
-    public init(
+    package init(
         directory: String, member: Member, clusterID: String, controller: ControllerSnapshot,
         fileSystem: any FileSystem
     ) {
@@ -112,7 +112,7 @@ public struct ClusterRestore {
     }
 
     /// Writes the groups that the controller's state knows; durable on return. After a failure the folder is of no use.
-    public func run(_ groups: [Group]) throws {
+    package func run(_ groups: [Group]) throws {
         try GroupOpener.prepare(directory, fileSystem)
         let registry = try GroupRegistry.open(directory: directory, mustExist: false, fileSystem: fileSystem)
         let copies = Dictionary(groups.map { ($0.id, $0) }) { $1 }

@@ -1,25 +1,25 @@
 // Streams one group for a backup: its snapshot files and, for a partition, the log's committed frames. It reads one
 // chunk at a time, at the caller's pace. Blocks; never reads on the host's thread.
 import Base
-public import Cluster
+package import Cluster
 import FileIO
-public import Raft
+package import Raft
 import SegmentedLog
 import Synchronization
 
 /// A backup of one group as of one entry. Its checkpoint stays on disk until this object is released.
-public final class GroupBackup: Sendable {
+package final class GroupBackup: Sendable {
     /// The name of the file with a partition's log, a sequence of `u32 length | frames`.
-    public static let framesName = "frames"
+    package static let framesName = "frames"
     /// The maximum size of a chunk.
-    public static let chunkBytes = 1 << 20
+    package static let chunkBytes = 1 << 20
 
     /// A chunk of a file. The chunks of each file arrive in order.
-    public struct Chunk: Sendable {
+    package struct Chunk: Sendable {
         /// The file's name.
-        public var file: String
+        package var file: String
         /// The file's next bytes.
-        public var bytes: [UInt8]
+        package var bytes: [UInt8]
     }
 
     /// Keeps a partition's entries from being cleaned away for as long as it lives.
@@ -46,13 +46,13 @@ public final class GroupBackup: Sendable {
     }
 
     /// The snapshot format: `partition`, `controller` or a storage engine's name.
-    public let format: String
+    package let format: String
     /// The last entry that the state's files cover, or the one in front of a partition's log.
-    public let point: SnapshotPoint
+    package let point: SnapshotPoint
     /// Offset of the next record after `point`.
-    public let nextOffset: UInt64
+    package let nextOffset: UInt64
     /// The last entry that the copy covers.
-    public let lastIndex: LogIndex
+    package let lastIndex: LogIndex
 
     private let folder: String?
     private let fileSystem: any FileSystem
@@ -81,7 +81,7 @@ public final class GroupBackup: Sendable {
     }
 
     /// The snapshot format of a partition, whose log is its data.
-    public static let partitionFormat = "partition"
+    package static let partitionFormat = "partition"
 
     deinit {
         // If this fails, the node's next start removes the folder.
@@ -89,12 +89,12 @@ public final class GroupBackup: Sendable {
     }
 
     /// The files with their checksums; complete once ``next()`` has returned nil.
-    public var files: [SnapshotManifest.File] { progress.withLock { $0.finished } }
+    package var files: [SnapshotManifest.File] { progress.withLock { $0.finished } }
 
     /// Reads the next chunk; nil at the end.
     /// - Throws: `SnapshotFailure` if a file is unreadable or damaged, or if retention removed unread entries. In the
     ///   last case, restart the backup.
-    public func next() throws(SnapshotFailure) -> Chunk? {
+    package func next() throws(SnapshotFailure) -> Chunk? {
         let result = progress.withLock { progress in
             Result { () throws(SnapshotFailure) -> Chunk? in
                 if let file = progress.files.first { return try readFile(file, &progress) }

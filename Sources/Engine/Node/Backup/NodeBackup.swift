@@ -1,13 +1,13 @@
 // Backs up a running node's groups one at a time, without blocking writers. On any replica, a backup covers all writes
 // that were acknowledged before it was requested.
 import Broker
-public import Cluster
+package import Cluster
 import FileIO
 import Raft
 import SegmentedLog
 
 /// A node whose groups can be copied.
-public protocol BackupService: AnyObject, Sendable {
+package protocol BackupService: AnyObject, Sendable {
     /// Starts a backup of a group that has a replica on this node. `completion` must not block.
     func backup(_ group: GroupID, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void)
 }
@@ -21,18 +21,18 @@ package protocol CutBackupService: BackupService {
 }
 
 /// ``BackupService`` of a running node.
-public final class NodeBackup: BackupService, CutBackupService {
+package final class NodeBackup: BackupService, CutBackupService {
     private let inbox: HostInbox
     private let blocking: any BlockingExecutor
 
     /// Creates the service. Checkpoints are written on `blocking`.
-    public init(inbox: HostInbox, blocking: any BlockingExecutor) {
+    package init(inbox: HostInbox, blocking: any BlockingExecutor) {
         self.inbox = inbox
         self.blocking = blocking
     }
 
     /// Waits until this replica has applied all acknowledged writes, then starts a backup of it.
-    public func backup(_ id: GroupID, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void) {
+    package func backup(_ id: GroupID, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void) {
         backup(id, before: 0, completion: completion)
     }
 
