@@ -176,7 +176,7 @@ let package = Package(
         disk("PosixIO", ["Base", "FileIO"]),
         disk("UringIO", ["FileIO", "PosixIO", "CLiburing"]),
         disk("IOBackend", ["FileIO", "PosixIO", "UringIO"]),
-        disk("SimulatedIO", ["Base", "FileIO", "FaultyIO"]),
+        disk("SimulatedIO", ["Base", "FileIO"]),
         disk("FaultyIO", ["Base", "FileIO"]),
 
         engine("Telemetry"),
