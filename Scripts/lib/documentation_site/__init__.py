@@ -6,7 +6,6 @@
 | pages     | `Page`, and the rendering of Markdown with checked links     |
 | sidebar   | the groups of links, read from the documents that list pages |
 | search    | the index that search.js loads                               |
-| redirects | the pages that stand at the old addresses of moved pages     |
 | programs  | the function that runs another program                       |
 
 The CSS and JavaScript files in this folder are copied to the root of the site.

@@ -1,9 +1,9 @@
-"""Writes the guides: each page with its sidebar, the redirects, the search index, the style sheet and the scripts."""
+"""Writes the guides: each page with its sidebar, the search index, the style sheet and the scripts."""
 import html
 import pathlib
 import shutil
 
-from . import redirects, search, sidebar
+from . import search, sidebar
 from .pages import address, collect_pages
 
 # The ids have a capital letter, so that they can't collide with the anchor of a heading.
@@ -48,12 +48,7 @@ def write_guides(site: pathlib.Path, has_reference: bool) -> list[str]:
     With `has_reference`, the sidebar links to the API reference, which the caller writes.
     """
     collected, problems = collect_pages(site)
-    pages = {}
-    for page in collected:
-        if redirect := redirects.render(page):
-            (site / address(page.source)).write_text(redirect, "utf-8")
-        else:
-            pages[page.url] = page
+    pages = {page.url: page for page in collected}
     groups = sidebar.read_groups(pages)
     for page in pages.values():
         navigation = sidebar.render(groups, page, has_reference)
