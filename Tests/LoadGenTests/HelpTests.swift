@@ -48,7 +48,7 @@ import Testing
         #expect(explained(in: text).isSuperset(of: ["rate", "vary", "clients", "endpoints"]))
         let named = Set(text.matches(of: /--([\w-]+)/).map { String($0.1) })
         #expect(named.isSuperset(of: ["mix", "batch", "aborts", "io", "tls", "metrics-listen"]))
-        #expect(named.isDisjoint(with: ["trials", "no-failover", "allow-faults", "resp-endpoints"]))
+        #expect(named.isDisjoint(with: ["trials", "no-failover", "allow-faults"]))
     }
 
     /// Each option is explained exactly if the workload does not refuse it.

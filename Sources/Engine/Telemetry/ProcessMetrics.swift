@@ -18,9 +18,6 @@ public enum ProcessMetrics {
             "process_cpu_seconds_total", .counter, "Processor time of the process, user and system.", stat?.cpuSeconds)
         write("process_threads", .gauge, "Threads of the process.", stat?.threads)
         write("process_resident_memory_bytes", .gauge, "Memory in use, pages of files included.", stat?.residentBytes)
-        write(
-            "strata_process_resident_bytes", .gauge, "Deprecated: use process_resident_memory_bytes.",
-            stat?.residentBytes)
         write("process_virtual_memory_bytes", .gauge, "Address space in use.", stat?.virtualBytes)
         write("process_start_time_seconds", .gauge, "When the process started, since 1970.", stat?.startSeconds)
         write("process_open_fds", .gauge, "Open file descriptors, sockets included.", openDescriptors())

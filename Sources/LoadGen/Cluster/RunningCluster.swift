@@ -19,8 +19,6 @@ package struct RunningCluster: Sendable {
 
     /// The members that answered.
     package let members: [Member]
-    /// RESP addresses that replace the advertised ones, unless there are none.
-    private let namedRESP: [SocketAddress]
 
     /// Timeout for querying one listener or member.
     private static let askSeconds = 1.5
@@ -29,11 +27,8 @@ package struct RunningCluster: Sendable {
     private static let information: PeerRequest = .resp("INFO")
 
     /// Asks the addresses one after another until a cluster answers. Blocks the main thread.
-    /// - Parameters:
-    ///   - endpoints: the addresses of gRPC, HTTP or RESP listeners of any members.
-    ///   - resp: the addresses for all key requests; if empty, the members' advertised addresses are used.
-    package init(endpoints: [String], resp: [SocketAddress]) throws(LoadGenError) {
-        namedRESP = resp
+    /// - Parameter endpoints: the addresses of gRPC, HTTP or RESP listeners of any members.
+    package init(endpoints: [String]) throws(LoadGenError) {
         var problems: [String] = []
         for endpoint in endpoints {
             let address = try SocketAddress(parsing: endpoint)
@@ -55,14 +50,14 @@ package struct RunningCluster: Sendable {
     /// Retries until all members answer and the keys have a leader. After `seconds`, it accepts any cluster that
     /// answers.
     package static func awaited(
-        endpoints: [String], resp: [SocketAddress], seconds: Double, say: (String) -> Void
+        endpoints: [String], seconds: Double, say: (String) -> Void
     ) throws(LoadGenError) -> RunningCluster {
         let deadline = ContinuousClock.now + .seconds(seconds)
         var told = ""
         while ContinuousClock.now < deadline {
             var state = "no node answers"
             // Only the last attempt reports its error. Before that, even a host name may not resolve yet.
-            if let cluster = try? RunningCluster(endpoints: endpoints, resp: resp) {
+            if let cluster = try? RunningCluster(endpoints: endpoints) {
                 let (count, size) = (cluster.members.count, cluster.members[0].clusterSize)
                 if count == size, cluster.members.contains(where: \.details.leadsKeys) { return cluster }
                 state = count == size ? "the keys have no leader" : "\(count) of \(size) nodes answer"
@@ -71,7 +66,7 @@ package struct RunningCluster: Sendable {
             if exchange(&told, with: state) != state { say("waiting for the cluster: \(state)") }
             usleep(250_000)
         }
-        return try RunningCluster(endpoints: endpoints, resp: resp)
+        return try RunningCluster(endpoints: endpoints)
     }
 
     private static func members(behind address: SocketAddress) throws(LoadGenError) -> [Member] {
@@ -157,13 +152,11 @@ package struct RunningCluster: Sendable {
     }
 
     package var grpcEndpoints: [String] { members.map(\.grpc) }
-    package var respEndpoints: [SocketAddress] { namedRESP.isEmpty ? members.compactMap(\.resp) : namedRESP }
+    package var respEndpoints: [SocketAddress] { members.compactMap(\.resp) }
 
     /// The RESP address of the current key-value leader; nil if there is no leader or it has no RESP listener.
-    /// Also nil if the user named the addresses, because it is unknown which member is behind each.
     package func keyLeader() throws(LoadGenError) -> SocketAddress? {
-        guard namedRESP.isEmpty else { return nil }
-        return try leadingMember()?.resp
+        try leadingMember()?.resp
     }
 
     /// The member that leads the keys now.

@@ -49,7 +49,7 @@ struct HelpPage {
         else { return text }
         var page = HelpPage(text)
         let unused = options.unusedOptions(of: kind)
-        page.entries.removeAll { unused.contains($0.name ?? "") || $0.name != nil && $0.text.contains("Deprecated") }
+        page.entries.removeAll { unused.contains($0.name ?? "") }
         guard loading.contains(kind) else { return page.text }
         // The discussion already lists the workloads.
         page.entries.removeAll { $0.text.hasPrefix("  <workload>") }

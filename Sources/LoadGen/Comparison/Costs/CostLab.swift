@@ -92,7 +92,7 @@ struct CostLab {
             folder: folder, seed: seed ^ UInt64(getpid()),
             serverArguments: ["--io", command.io, "--transport", command.transport] + arguments)
         let cluster = try EmbeddedCluster(
-            options, serverExecutable: command.server ?? EmbeddedCluster.serverPath(beside: loadgen))
+            options, serverExecutable: EmbeddedCluster.serverPath(beside: loadgen))
         defer { cluster.close(keepLogs: false) }
         try cluster.startAll()
         _ = try cluster.waitForLeader()

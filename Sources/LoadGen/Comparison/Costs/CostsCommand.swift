@@ -2,7 +2,6 @@
 // line is validated before anything is built or started.
 package import ArgumentParser
 import CommandOptions
-import Foundation
 import LabKit
 import LabScenarios
 package import LoadCore
@@ -71,10 +70,6 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
     @Option(help: "A release build of LoadGen with Server beside it (default: this one).", transform: TypedOption.path)
     var loadgen: String?
 
-    @Option(
-        help: "Deprecated: a release build of Server (default: the one beside --loadgen).", transform: TypedOption.path)
-    var server: String?
-
     @Option(help: "Where the data goes.", typed: TypedOption.path)
     package var folder: String = ".bench-data"
 
@@ -97,9 +92,6 @@ package struct CostsCommand: ParsableCommand, DirectCommand {
         try OptionValue.check("rate", rate, 1...1_000_000_000)
         try OptionValue.check("keys", keys, 1000...1_000_000_000)
         guard (0.01...1440).contains(minutes) else { throw .usage("--minutes must be between 0.01 and 1440") }
-        if let server, !FileManager.default.isExecutableFile(atPath: server) {
-            throw .usage("there is no program at \(server); --server needs the path of Server")
-        }
         if let loadgen { try BlockOptions.check(loadgen: loadgen) }
     }
 

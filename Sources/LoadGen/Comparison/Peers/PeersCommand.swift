@@ -58,12 +58,6 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     @Option(help: "A build of RocksDB's db_bench (default: rocksdb-bench, or db_bench).", transform: TypedOption.path)
     var dbBench: String?
 
-    @Option(help: "Deprecated, use --rows: only these groups of storage, separated by commas.")
-    var groups: String?
-
-    @Option(help: "Deprecated, use --rows: only groups of storage that measure one of these verbs.")
-    var verbs: String?
-
     @Option(
         help: "For storage: seconds after which a benchmark process is stopped (default: 300).",
         transform: TypedOption.wholeSeconds)
@@ -93,26 +87,6 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
         StorageGroup.Size(
             keys: num ?? (options.quick ? 250_000 : 1_000_000), syncedWrites: syncWrites, cacheBytes: cacheSize,
             budgetBytes: memoryBudget ?? (options.quick ? 16 << 20 : 64 << 20), secondsMax: timeout.map { Double($0) })
-    }
-
-    /// The groups that `--groups` and `--verbs` select. `--groups` also knows names without their prefix `log-`.
-    func storageGroups() throws(LoadGenError) -> [StorageGroup] {
-        var chosen = StorageGroup.all
-        if let groups {
-            chosen = []
-            for name in TypedValue.list(groups) {
-                let known = StorageGroup.all
-                guard let group = known.first(where: { $0.name == name || $0.name == "log-\(name)" }) else {
-                    throw .usage("there is no group '\(name)'; there are \(known.map(\.name).joined(separator: ", "))")
-                }
-                if !chosen.contains(where: { $0.name == group.name }) { chosen.append(group) }
-            }
-        }
-        if let wanted = verbs.map({ TypedValue.list($0) }) {
-            chosen = chosen.filter { $0.counted.map(\.rawValue).contains(where: wanted.contains) }
-        }
-        guard !chosen.isEmpty else { throw .usage("--groups and --verbs leave nothing to measure; leave one out") }
-        return chosen
     }
 
     /// Validates the options.

@@ -49,7 +49,6 @@ enum PeersStage {
     private static func pairs(
         _ command: PeersCommand, _ paths: [PeerProgram: String], loadgen: String
     ) throws(LoadGenError) -> [Pair] {
-        let groups = try command.storageGroups()
         let server = EmbeddedCluster.serverPath(beside: loadgen)
         // With --loadgen too, this program makes the load, so that an older build can be measured.
         let generator = try ComparisonStage.executable()
@@ -74,7 +73,7 @@ enum PeersStage {
             }
         }
         let storage = {
-            groups.map { group in
+            StorageGroup.all.map { group in
                 Pair(
                     program: .rocksdb,
                     measurement: group.measurement(

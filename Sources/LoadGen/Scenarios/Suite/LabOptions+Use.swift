@@ -4,7 +4,7 @@
 extension LabOptions {
     /// The options that only matter with `--endpoints`.
     package static let endpointNames: Set<String> = [
-        "endpoints", "wait", "resp-endpoints", "server-processes", "tls", "ca-file", "cert-file", "key-file", "user",
+        "endpoints", "wait", "server-processes", "tls", "ca-file", "cert-file", "key-file", "user",
         "password-file", "token-file",
     ]
 

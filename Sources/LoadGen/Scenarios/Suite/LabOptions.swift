@@ -22,9 +22,6 @@ package struct LabOptions: ParsableArguments {
         transform: TypedOption.seconds)
     var wait: Double?
 
-    @Option(help: "Deprecated: with --endpoints, send keys to these RESP addresses instead of the advertised ones.")
-    var respEndpoints: String?
-
     /// For the self-test: the address of a server that only knows SET and GET.
     @Option(help: .hidden)
     var scriptedServer: String?
@@ -256,7 +253,7 @@ package struct LabOptions: ParsableArguments {
 
     private func check(_ plan: SuitePlan) throws(LoadGenError) {
         try live.check()
-        for list in [endpoints, respEndpoints] { try SocketAddress.refuseCredentials(in: list ?? "") }
+        try SocketAddress.refuseCredentials(in: endpoints ?? "")
         try OptionValue.check("nodes", plan.nodes, 1...SuitePlan.nodesMax)
         try OptionValue.check("clients", plan.clients, 1...SuitePlan.clientsMax)
         for size in [plan.valueSizes.lowerBound, plan.valueBytes] {
@@ -271,9 +268,6 @@ package struct LabOptions: ParsableArguments {
         }
         guard plan.writeSeconds >= 0.1, plan.writeSeconds <= Double(WorkloadPlan.windowSecondsMax) else {
             throw LoadGenError.usage("--duration must be between 0.1 and \(WorkloadPlan.windowSecondsMax) seconds")
-        }
-        if endpoints == nil, respEndpoints != nil {
-            throw .usage("--resp-endpoints needs --endpoints, which alone is enough and takes a RESP address too")
         }
         if endpoints != nil, nodes != nil {
             throw LoadGenError.usage("--nodes starts a cluster and --endpoints uses one: give one of them")
@@ -356,14 +350,8 @@ package struct LabOptions: ParsableArguments {
         let (named, addresses) = ForeignSystem.named(in: TypedValue.list(endpoints))
         let system = speaksEtcd ? .etcd : named
         guard !addresses.isEmpty else { throw LoadGenError.usage("--endpoints needs at least one address") }
-        var resp: [SocketAddress] = []
-        for text in TypedValue.list(respEndpoints ?? "") {
-            resp.append(try SocketAddress(parsing: text))
-        }
-        guard respEndpoints == nil || !resp.isEmpty else { throw .usage("--resp-endpoints needs at least one address") }
         var access = self.access
-        let typed = addresses + TypedValue.list(respEndpoints ?? "")
-        if typed.contains(where: { TypedValue.endpoint($0).isTLS == true }) { access.tls = true }
+        if addresses.contains(where: { TypedValue.endpoint($0).isTLS == true }) { access.tls = true }
         // The environment's credentials are meant for Strata.
         ClusterAccess.current = try ClusterAccess(
             arguments: access.arguments)
@@ -374,7 +362,7 @@ package struct LabOptions: ParsableArguments {
         }
         ClusterAccess.current = try ClusterAccess(
             arguments: access.arguments, environment: ProcessInfo.processInfo.environment)
-        let cluster = try RunningCluster.awaited(endpoints: addresses, resp: resp, seconds: wait ?? 0) {
+        let cluster = try RunningCluster.awaited(endpoints: addresses, seconds: wait ?? 0) {
             if progress != .json, progress != .silent { StandardError.write($0 + "\n") }
         }
         return .running(cluster)

@@ -64,7 +64,6 @@ package struct KubernetesOptions: ParsableArguments {
     static func useless(_ options: LabOptions) -> KeyValuePairs<String, Bool> {
         [
             "partitions": options.partitions != nil, "trials": options.trials != nil, "no-failover": options.noFailover,
-            "resp-endpoints": options.respEndpoints != nil,
         ]
     }
 
