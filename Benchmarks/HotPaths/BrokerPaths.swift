@@ -42,12 +42,15 @@ private typealias Completion = VirtualCluster.Completion
 
 extension Node {
     fileprivate func produce(_ done: @escaping Completion) {
-        broker.produce(topic: topic, partition: 0, batch: batch, acks: .quorum) { done($0.map { _ in }) }
+        broker.produce(topic: topic, partition: 0, batch: batch, acks: .quorum, waitMilliseconds: 0, from: 0) {
+            done($0.map { _ in })
+        }
     }
 
     /// Fetches one batch.
     fileprivate func fetch(offset: Int, _ done: @escaping Completion) {
-        broker.fetch(topic: topic, partition: 0, offset: UInt64(offset), maxBytes: batch.count, waitMilliseconds: 0) {
+        let position = FetchPosition(topic: topic, partition: 0, offset: UInt64(offset), maxBytes: batch.count)
+        broker.fetch(position, waitMilliseconds: 0, from: .leader, isolation: .committed) {
             done($0.map { precondition(!$0.bytes.isEmpty, "the fetch found nothing") })
         }
     }
@@ -63,7 +66,7 @@ extension VirtualCluster {
     fileprivate static func withTopic() throws -> VirtualCluster {
         let lone = try VirtualCluster()
         lone.retry { node, done in
-            node.broker.createTopic(name: topic, partitions: 1, ifNotExists: true, completion: done)
+            node.broker.createTopic(NewTopic(name: topic, partitions: 1), ifNotExists: true, completion: done)
         }
         lone.retry { node, done in node.produce(done) }
         return lone

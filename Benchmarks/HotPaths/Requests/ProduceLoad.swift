@@ -23,7 +23,9 @@ struct ProduceLoad: Load {
     private let executor: EventLoopExecutor = EventLoopExecutor(MultiThreadedEventLoopGroup(numberOfThreads: 1))
 
     init(_ cluster: VirtualCluster) throws {
-        cluster.retry { $0.broker.createTopic(name: Self.topic, partitions: 1, ifNotExists: true, completion: $1) }
+        cluster.retry {
+            $0.broker.createTopic(NewTopic(name: Self.topic, partitions: 1), ifNotExists: true, completion: $1)
+        }
         cluster.settle()
         guard let group = cluster.nodes[0].node.topics.record(Self.topic)?.group(of: 0) else {
             throw RequestError.unavailable("the topic has no partition")

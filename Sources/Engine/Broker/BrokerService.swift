@@ -110,7 +110,8 @@ package struct FetchedBatches: Sendable {
     private var firstOpenOffset: UInt64?
     /// Where reads of committed records end.
     package var stableOffset: UInt64 { min(firstOpenOffset ?? .max, highWatermark) }
-    /// The aborted transactions among the batches, by first offset. Only ``LeaderService`` returns their records.
+    /// The aborted transactions among the batches, by first offset. Only a read of many partitions returns their
+    /// records.
     package internal(set) var aborted: [AbortedTransaction] = []
     /// Counts ``bytes`` against the node's memory; nil if they are few. Keep it for as long as the bytes.
     package var grant: MemoryGrant?
@@ -257,59 +258,12 @@ package struct ClusterDescription: Hashable, Sendable {
     }
 }
 
-/// What front ends ask of a broker for their producers, beyond ``BrokerService``.
-package protocol ProducerService: Sendable {
-    var decompression: DecompressionSlots { get }
-
-    /// Whether the topic stores batches in a codec of its own, so that producing may take too long for an event loop.
-    func recompresses(topic: String) -> Bool
-
-    /// What Kafka's `acks=1` waits for in a topic; a majority if this node does not know the topic.
-    func kafkaAcksOne(topic: String) -> Acks
-
-    /// Appends one record batch as ``BrokerService`` does.
-    /// - Parameter client: tells senders apart. A small batch may overtake the large batches of other senders.
-    func produce(
-        topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32, from client: UInt64,
-        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
-}
-
-/// The replicated log broker. `createTopic` is forwarded to the controller's leader; `produce` and `fetch` answer
-/// `notLeader` on a follower, naming the leader.
+/// The records of the replicated log broker. `createTopic` is forwarded to the controller's leader; `produce` and
+/// `fetch` answer `notLeader` on a follower, naming the leader.
 package protocol BrokerService: AnyObject, Sendable {
     /// Creates a topic. With `ifNotExists`, an existing topic is a success whatever its partition count.
     func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
-
-    /// Assigns an id to a new idempotent producer.
-    ///
-    /// The producer numbers its records per partition, so a resent batch is stored only once. Fails with `unsupported`
-    /// while a member runs a version without producer ids; send batches without an id in that case.
-    func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void)
-
-    /// Appends one record batch (Kafka v2; checked here). Its base offset and leader epoch are stamped by the leader.
-    func produce(
-        topic: String, partition: UInt32, batch: [UInt8], acks: Acks,
-        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
-
-    /// Reads committed batches from an offset, without the markers of transactions and their aborted records. The log
-    /// ends at the first open transaction. At the end of the log it waits up to `waitMilliseconds` for more, then
-    /// answers empty. `offset` above the high watermark or below the log start is `offsetOutOfRange`. An empty
-    /// answer proves that the log ends there only if the fetch did not wait.
-    func fetch(
-        topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
-        completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void)
-
-    /// Returns this node's current metadata without waiting. A node that has just started may not know all topics.
-    func describe() -> ClusterDescription
-
-    /// Appends one record batch, waiting for a leader if none is known.
-    ///
-    /// Waits up to `waitMilliseconds` for this node to learn whether the topic exists, and as long again for a leader
-    /// or for the partition to open here. If a wait times out, nothing was written.
-    func produce(
-        topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
-        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
 
     /// Returns metadata that is no older than the call, for the named topics or, with an empty list, for all.
     ///
@@ -320,91 +274,60 @@ package protocol BrokerService: AnyObject, Sendable {
         topics: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void)
 
-    /// Returns the readable offsets of a partition, which cover every batch that a majority acknowledged before the
-    /// call. A follower answers `notLeader`.
-    func offsets(
-        topic: String, partition: UInt32,
-        completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void)
+    // MARK: writing
 
-    /// Reads committed batches from an offset; `replica` says whether a follower may answer.
+    /// Assigns an id to a new idempotent producer.
+    ///
+    /// The producer numbers its records per partition, so a resent batch is stored only once. Fails with `unsupported`
+    /// while a member runs a version without producer ids; send batches without an id in that case.
+    func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void)
+
+    /// Bounds how many batches the node decompresses at a time.
+    var decompression: DecompressionSlots { get }
+
+    /// Whether the topic stores batches in a codec of its own, so that producing may take too long for an event loop.
+    func recompresses(topic: String) -> Bool
+
+    /// What Kafka's `acks=1` waits for in a topic; a majority if this node does not know the topic.
+    func kafkaAcksOne(topic: String) -> Acks
+
+    /// Appends one record batch (Kafka v2; checked here). Its base offset and leader epoch are stamped by the leader.
+    ///
+    /// Waits up to `waitMilliseconds` for this node to learn whether the topic exists, and as long again for a leader
+    /// or for the partition to open here. If a wait times out, nothing was written.
+    /// - Parameter client: tells senders apart. A small batch may overtake the large batches of other senders.
+    func produce(
+        topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32, from client: UInt64,
+        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void)
+
+    // MARK: reading
+
+    /// Reads committed batches from an offset, as dense batches without the markers of transactions.
+    ///
+    /// At the end of the log it waits up to `waitMilliseconds` for more, then answers empty. An empty answer proves
+    /// that the log ends there only if the fetch did not wait. An offset above the high watermark or below the log
+    /// start is `offsetOutOfRange`.
+    /// - Parameters:
+    ///   - replica: whether a follower may answer.
+    ///   - isolation: with `committed`, the log ends at the first open transaction, and aborted records are left out.
     func fetch(
-        topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
-        from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void)
+        _ position: FetchPosition, waitMilliseconds: UInt32, from replica: ReadReplica, isolation: Isolation,
+        completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void)
 
-    /// Returns the readable offsets of a partition; `replica` says whether a follower may answer.
+    /// Returns the readable offsets of a partition. The leader's offsets cover every batch that a majority acknowledged
+    /// before the call.
+    /// - Parameter replica: whether a follower may answer.
     func offsets(
         topic: String, partition: UInt32, from replica: ReadReplica,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void)
-}
 
-/// Default implementations for a broker that is always ready.
-extension BrokerService {
-    /// Fails with `unsupported`.
-    package func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
-        completion(
-            .failure(.invalid(.unsupported, "this broker gives no ids to producers; send batches without one")))
-    }
+    /// Completes with an offset from `offset` on, such that all records between the two are older than `time`.
+    ///
+    /// One call reads a bounded part of the log. Ask again until the offset stays the same, and then read the records.
+    func skipRecords(
+        olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,
+        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
-    /// Creates a topic with the default replication factor and settings.
-    package func createTopic(
-        name: String, partitions: UInt32, ifNotExists: Bool,
-        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
-    ) {
-        createTopic(NewTopic(name: name, partitions: partitions), ifNotExists: ifNotExists, completion: completion)
-    }
-
-    /// Appends the batch without waiting for a leader.
-    package func produce(
-        topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
-        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
-    ) {
-        produce(topic: topic, partition: partition, batch: batch, acks: acks, completion: completion)
-    }
-
-    /// Returns the current metadata without waiting.
-    package func describe(
-        topics: [String], waitMilliseconds: UInt32,
-        completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void
-    ) {
-        completion(.success(describe()))
-    }
-
-    /// Fetches from the leader and ignores `replica`.
-    package func fetch(
-        topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
-        from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
-    ) {
-        fetch(
-            topic: topic, partition: partition, offset: offset, maxBytes: maxBytes, waitMilliseconds: waitMilliseconds,
-            completion: completion)
-    }
-
-    /// Returns the leader's offsets and ignores `replica`.
-    package func offsets(
-        topic: String, partition: UInt32, from replica: ReadReplica,
-        completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
-    ) {
-        offsets(topic: topic, partition: partition, completion: completion)
-    }
-
-    /// Looks up the offsets in the current metadata.
-    package func offsets(
-        topic: String, partition: UInt32,
-        completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
-    ) {
-        guard let found = describe().topics.first(where: { $0.name == topic }) else {
-            return completion(
-                .failure(.invalid(.unknownTopic, "there is no topic '\(topic.excerpt)'; create it first")))
-        }
-        guard let partition = found.partitions.first(where: { $0.partition == partition }) else {
-            return completion(
-                .failure(
-                    .invalid(
-                        .unknownTopic,
-                        "topic '\(topic)' has no partition \(partition); it has \(found.partitions.count)")))
-        }
-        completion(
-            .success(
-                PartitionOffsets(logStartOffset: partition.logStartOffset, highWatermark: partition.highWatermark)))
-    }
+    /// Returns the time of some record in a range of offsets: the newest that the index knows to lie there.
+    func newestIndexedTime(topic: String, partition: UInt32, in offsets: Range<UInt64>) -> Int64?
 }

@@ -119,13 +119,13 @@ package final class Partition: Sendable {
         return min(start, end)..<end
     }
 
-    /// See ``TimeIndexService/newestIndexedTime(topic:partition:in:)``.
+    /// See ``BrokerService/newestIndexedTime(topic:partition:in:)``.
     func newestIndexedTime(in offsets: Range<UInt64>) -> Int64? {
         let version = base?.view.version ?? 0
         return times.withLock { $0.version == version ? $0.newest(in: offsets) : nil }
     }
 
-    /// See ``TimeIndexService/skipRecords(olderThan:topic:partition:from:completion:)``. Blocks on the disk.
+    /// See ``BrokerService/skipRecords(olderThan:topic:partition:from:completion:)``. Blocks on the disk.
     func skipRecords(olderThan time: Int64, from offset: UInt64) -> UInt64 {
         let start = logStartOffset
         let from = max(offset, start)

@@ -39,20 +39,8 @@ package struct ProducerProgress: Hashable, Sendable {
     fileprivate let lastBatch: Range<UInt64>
 }
 
-/// Describes the replicas of this node.
-package protocol ReplicaInspection: Sendable {
+extension ReplicatedBroker {
     /// Returns nil while the node is starting.
-    func storedReplicas() -> StoredReplicas?
-
-    /// Lists the producers that this node's replica of a partition remembers, by id.
-    ///
-    /// Completes with nil while the partition's table of producers is being read. Ask again then.
-    func producers(
-        topic: String, partition: UInt32,
-        completion: @escaping @Sendable (Result<[ProducerProgress]?, RequestError>) -> Void)
-}
-
-extension ReplicatedBroker: ReplicaInspection {
     package func storedReplicas() -> StoredReplicas? {
         let replicas = topics.partitions.compactMap { partition -> StoredReplicas.Replica? in
             // A replica of a deleted topic stays open for a moment, also beside a new topic of the same name.
@@ -66,6 +54,9 @@ extension ReplicatedBroker: ReplicaInspection {
         return StoredReplicas(replicas: replicas, diskBytes: disk.space.map { ($0.totalBytes, $0.freeBytes) })
     }
 
+    /// Lists the producers that this node's replica of a partition remembers, by id.
+    ///
+    /// Completes with nil while the partition's table of producers is being read. Ask again then.
     package func producers(
         topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<[ProducerProgress]?, RequestError>) -> Void

@@ -4,25 +4,11 @@ import Raft
 import Records
 
 extension ReplicatedBroker {
-    /// Appends one record batch without waiting for a leader.
-    package func produce(
-        topic: String, partition: UInt32, batch: [UInt8], acks: Acks,
-        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
-    ) {
-        produce(
-            topic: topic, partition: partition, batch: batch, acks: acks, waitMilliseconds: 0, completion: completion)
-    }
+    package func recompresses(topic: String) -> Bool { topics.hasCodec(topic) }
+
+    package func kafkaAcksOne(topic: String) -> Acks { topics.record(topic)?.settings.kafkaAcksOne ?? .quorum }
 
     /// Appends one record batch, waiting up to `waitMilliseconds` for a leader.
-    package func produce(
-        topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32,
-        completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
-    ) {
-        produce(
-            topic: topic, partition: partition, batch: batch, acks: acks, waitMilliseconds: waitMilliseconds, from: 0,
-            completion: completion)
-    }
-
     package func produce(
         topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32, from client: UInt64,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
@@ -203,12 +189,6 @@ extension ReplicatedBroker {
             "\(topic.name)-\(partition) has \(count) replicas, whose majority is below min.insync.replicas=\(least); "
                 + "add replicas, or lower the setting")
     }
-}
-
-extension ReplicatedBroker: ProducerService {
-    package func recompresses(topic: String) -> Bool { topics.hasCodec(topic) }
-
-    package func kafkaAcksOne(topic: String) -> Acks { topics.record(topic)?.settings.kafkaAcksOne ?? .quorum }
 }
 
 extension BrokerLimits {

@@ -19,7 +19,9 @@ extension ReplicatedBroker {
         transactionWatch.poll(now: now, time: time)
     }
 
-    /// Removes the records before an offset on all replicas, and completes with the new log start offset.
+    /// Removes a partition's records before an offset, on all replicas. Only the leader accepts the request.
+    ///
+    /// `offset` is at most the high watermark, which removes all records. Completes with the new log start offset.
     package func deleteRecords(
         topic: String, partition number: UInt32, before offset: UInt64,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void

@@ -105,18 +105,11 @@ extension ReplicatedBroker {
     }
 }
 
-extension ReplicatedBroker: TopicAdministration {
+extension ReplicatedBroker {
     /// Deletes a topic with all its records.
     package func deleteTopic(_ name: String, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         if let error = BrokerLimits.check(access: name) { return completion(.failure(error)) }
         find(name, completion) { [self] in propose(.topics(.delete(id: $0.id)), completion: completion) }
-    }
-
-    /// Raises a topic's number of partitions to `count`.
-    package func addPartitions(
-        to name: String, count: UInt32, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
-    ) {
-        addPartitions(to: name, count: count, on: [], isDryRun: false, completion: completion)
     }
 
     /// Changes a topic's settings, and its replication factor unless that is 0.
@@ -146,7 +139,9 @@ extension ReplicatedBroker: TopicAdministration {
         return topic.settings.applying(changes).problem(replicas: count)
     }
 
-    /// Assigns a partition to the named nodes, the preferred leader first. A dry run only validates the request.
+    /// Assigns a partition to the named nodes, the preferred leader first.
+    ///
+    /// New replicas catch up in the background. A dry run only validates the request.
     package func place(
         topic name: String, partition: UInt32, on nodes: [String], isDryRun: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -182,7 +177,9 @@ extension ReplicatedBroker: TopicAdministration {
         }
     }
 
-    /// Spreads replicas evenly over the voters and completes with the moves. A dry run only computes them.
+    /// Spreads all replicas evenly over the voters; they move in the background.
+    ///
+    /// Completes with the changed partitions, sorted by topic and number. A dry run only computes them.
     package func balance(
         isDryRun: Bool, completion: @escaping @Sendable (Result<[ReplicaMove], RequestError>) -> Void
     ) {
@@ -229,7 +226,12 @@ extension ReplicatedBroker: TopicAdministration {
     }
 }
 
-extension ReplicatedBroker: ReplicaAssignment {
+/// Changes that may name the nodes of each partition, the preferred leader first.
+extension ReplicatedBroker {
+    /// Raises a topic's number of partitions to `count`. Keys may map to other partitions from then on.
+    ///
+    /// A dry run only validates the request.
+    /// - Parameter replicas: of each new partition; empty to have them placed.
     package func addPartitions(
         to name: String, count: UInt32, on replicas: [[String]], isDryRun: Bool,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -247,6 +249,10 @@ extension ReplicatedBroker: ReplicaAssignment {
         }
     }
 
+    /// Begins to move partitions. Completes with the refusals of single ones; the others are on their way.
+    /// - Parameters:
+    ///   - replicas: by partition; nil cancels its move.
+    ///   - keepsFactor: refuses to change a partition's number of replicas.
     package func reassign(
         _ replicas: [UInt32: [String]?], of name: String, keepsFactor: Bool,
         completion: @escaping @Sendable (Result<[UInt32: RequestError], RequestError>) -> Void
@@ -281,7 +287,10 @@ extension ReplicatedBroker: ReplicaAssignment {
     }
 }
 
-extension ReplicatedBroker: TopicValidation {
+/// Says whether a change of a topic would be refused, and changes nothing. Any node answers. Only the controller's
+/// leader knows its limit of open files, so a change may still exceed that.
+extension ReplicatedBroker {
+    /// Checks the creation of a topic.
     package func validate(_ topic: NewTopic, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         if let error = check(topic) { return completion(.failure(error)) }
         catchUp(timeout: Self.confirmationTimeout) { [self] result in
@@ -290,6 +299,7 @@ extension ReplicatedBroker: TopicValidation {
         }
     }
 
+    /// Checks changes of a topic's settings.
     package func validate(
         _ changes: [TopicSettings.Change], of name: String,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void

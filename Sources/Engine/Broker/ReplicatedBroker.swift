@@ -7,7 +7,7 @@ import SegmentedLog
 import Synchronization
 
 /// The broker service of one node, with a Raft group for each partition.
-package final class ReplicatedBroker: BrokerService, IsolatingService {
+package final class ReplicatedBroker: BrokerService {
     let inbox: HostInbox
     let topics: TopicTable
     let controller: ControllerView
@@ -41,21 +41,10 @@ package final class ReplicatedBroker: BrokerService, IsolatingService {
     private static let replicaTimeout: UInt64 = 500_000_000
 
     /// Creates the broker of a node. Disk reads run on `blocking`; `clock` returns monotonic nanoseconds.
-    package convenience init(
-        inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
-        members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
-        clock: @escaping @Sendable () -> UInt64
-    ) {
-        self.init(
-            inbox: inbox, topics: topics, controller: controller, statuses: statuses, clusterID: clusterID,
-            members: members, member: member, disk: disk, blocking: blocking, cleaning: LogCleaner.Options(),
-            coordinators: nil, wallClock: AgreedClock(of: inbox, monotonic: clock), clock: clock)
-    }
-
     package init(
         inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
         members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
-        cleaning: LogCleaner.Options, coordinators: (any TransactionCoordinators)?,
+        cleaning: LogCleaner.Options, coordinators: any TransactionCoordinators,
         defaultBatchBytes: Int = BrokerLimits.batchBytesMax, defaultRetention: UInt64? = nil, wallClock: AgreedClock,
         clock: @escaping @Sendable () -> UInt64
     ) {
@@ -90,26 +79,6 @@ package final class ReplicatedBroker: BrokerService, IsolatingService {
             return nil
         }
         return leader(of: group) ?? members.address(of: topic.partitions[Int(partition)].replicas.first)
-    }
-
-    /// Reads committed batches on the leader, waiting up to `waitMilliseconds` at the end of the log.
-    package func fetch(
-        topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
-        completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
-    ) {
-        fetch(
-            topic: topic, partition: partition, offset: offset, maxBytes: maxBytes, waitMilliseconds: waitMilliseconds,
-            from: .leader, completion: completion)
-    }
-
-    /// Reads committed batches; `replica` says whether a follower may answer.
-    package func fetch(
-        topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
-        from replica: ReadReplica, completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
-    ) {
-        fetch(
-            FetchPosition(topic: topic, partition: partition, offset: offset, maxBytes: maxBytes),
-            waitMilliseconds: waitMilliseconds, from: replica, isolation: .committed, completion: completion)
     }
 
     package func fetch(
@@ -168,14 +137,6 @@ package final class ReplicatedBroker: BrokerService, IsolatingService {
             return
         }
         read()
-    }
-
-    /// Returns the readable offsets of a partition that this node leads.
-    package func offsets(
-        topic: String, partition: UInt32,
-        completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
-    ) {
-        offsets(topic: topic, partition: partition, from: .leader, completion: completion)
     }
 
     /// Returns the readable offsets of a partition; `replica` says whether a follower may answer.
@@ -383,7 +344,7 @@ package final class ReplicatedBroker: BrokerService, IsolatingService {
     }
 }
 
-extension ReplicatedBroker: TimeIndexService {
+extension ReplicatedBroker {
     package func skipRecords(
         olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void

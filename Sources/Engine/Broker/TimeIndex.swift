@@ -1,20 +1,6 @@
 // Lets a search by time skip the parts of a log that hold only older records. Timestamps come in any order, so the
 // search can't bisect. The index is in memory, and searches build it from the start of the log as far as they get.
-package import Cluster
 import Records
-
-/// A broker that can shorten a search by time.
-package protocol TimeIndexService: Sendable {
-    /// Completes with an offset from `offset` on, such that all records between the two are older than `time`.
-    ///
-    /// One call reads a bounded part of the log. Ask again until the offset stays the same, and then read the records.
-    func skipRecords(
-        olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,
-        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
-
-    /// Returns the time of some record in a range of offsets: the newest that the index knows to lie there.
-    func newestIndexedTime(topic: String, partition: UInt32, in offsets: Range<UInt64>) -> Int64?
-}
 
 /// The newest timestamp of each span of a log, without gaps from the log's start to ``endOffset``.
 struct TimeIndex {

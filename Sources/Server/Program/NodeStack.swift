@@ -171,7 +171,7 @@ struct NodeStack {
                 PeerService(directory: gate.directory, inbox: inbox, connections: connections, logger: logger),
                 BrokerGRPCService(broker: gate.handle { $0.broker }, inbox: inbox, operations: operations),
                 AdminGRPCService(
-                    topics: gate.handle { $0.broker }, cluster: gate.administration, broker: gate.handle { $0.broker },
+                    broker: gate.handle { $0.broker }, cluster: gate.administration,
                     requests: requests, node: { gate.details(of: configuration) }),
                 TransactionsGRPCService(transactions: gate.handle { $0.consumerGroups }, operations: operations),
                 GroupsGRPCService(groups: gate.handle { $0.consumerGroups }, operations: operations),

@@ -11,7 +11,7 @@ import Testing
     /// The records have the times 50, 10, 20, 90, 30, 90, 40 and 90.
     private func search() -> TimestampSearch {
         let broker = FakeBroker()
-        broker.createTopic(name: "t", partitions: 1, ifNotExists: true) { _ in }
+        broker.createTopic(NewTopic(name: "t", partitions: 1), ifNotExists: true) { _ in }
         for times in [[50, 10], [20, 90, 30, 90], [40, 90]] as [[Int64]] {
             var batch = RecordBatch()
             for time in times { batch.append(key: nil, value: [1], timestamp: time) }

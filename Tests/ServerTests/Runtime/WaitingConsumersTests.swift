@@ -99,7 +99,7 @@ import Testing
         // A request right after the start can time out while the controller elects its leader.
         let isCreated = try await until {
             let created: Result<Void, RequestError>? = try await answer {
-                services.broker.createTopic(name: "t", partitions: 1, ifNotExists: true, completion: $0)
+                services.broker.createTopic(NewTopic(name: "t", partitions: 1), ifNotExists: true, completion: $0)
             }
             return (try? created?.get()) != nil
         }
@@ -107,7 +107,8 @@ import Testing
         func fetch(_ milliseconds: UInt32) async throws -> Result<FetchedBatches, RequestError>? {
             try await answer {
                 services.broker.fetch(
-                    topic: "t", partition: 0, offset: 0, maxBytes: 1000, waitMilliseconds: milliseconds, completion: $0)
+                    FetchPosition(topic: "t", partition: 0, offset: 0, maxBytes: 1000), waitMilliseconds: milliseconds,
+                    from: .leader, isolation: .committed, completion: $0)
             }
         }
         // The partition is opened and elects its leader.

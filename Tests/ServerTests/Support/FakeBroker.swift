@@ -1,12 +1,13 @@
 // A broker in memory for the tests of its front ends: topics are arrays of stamped record batches, completions come
 // from its own threads and, where a test wants it, out of order.
-import Broker
 import Cluster
 import Dispatch
 import Records
 import Synchronization
 
-/// An in-memory `BrokerService`.
+@testable import Broker
+
+/// An in-memory `BrokerService` with one replica, and without transactions, settings of topics or an index of times.
 final class FakeBroker: BrokerService {
     private struct Partition {
         var batches: [(baseOffset: UInt64, count: UInt64, bytes: [UInt8])] = []
@@ -28,6 +29,7 @@ final class FakeBroker: BrokerService {
         var heldAnswers: [@Sendable () -> Void] = []
     }
 
+    let decompression = DecompressionSlots(memory: .unlimited)
     private let state = Mutex(State())
     private let queue = DispatchQueue(label: "fake broker", attributes: .concurrent)
     private let produceMillisecondsMax: Int
@@ -115,8 +117,16 @@ final class FakeBroker: BrokerService {
         queue.async { completion(result) }
     }
 
+    func initProducer(completion: @escaping @Sendable (Result<ProducerIdentity, RequestError>) -> Void) {
+        completion(.failure(.invalid(.unsupported, "this broker gives no ids to producers; send batches without one")))
+    }
+
+    func recompresses(topic: String) -> Bool { false }
+
+    func kafkaAcksOne(topic: String) -> Acks { .quorum }
+
     func produce(
-        topic: String, partition: UInt32, batch: [UInt8], acks: Acks,
+        topic: String, partition: UInt32, batch: [UInt8], acks: Acks, waitMilliseconds: UInt32, from client: UInt64,
         completion: @escaping @Sendable (Result<ProduceReceipt, RequestError>) -> Void
     ) {
         let result: Result<ProduceReceipt, RequestError> = state.withLock { state in
@@ -160,9 +170,10 @@ final class FakeBroker: BrokerService {
     }
 
     func fetch(
-        topic: String, partition: UInt32, offset: UInt64, maxBytes: Int, waitMilliseconds: UInt32,
+        _ position: FetchPosition, waitMilliseconds: UInt32, from replica: ReadReplica, isolation: Isolation,
         completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
+        let (topic, partition, offset) = (position.topic, position.partition, position.offset)
         let isFull = state.withLock { state in
             state.fetches += 1
             return state.isFull
@@ -179,7 +190,7 @@ final class FakeBroker: BrokerService {
             var found = FetchedBatches(bytes: [], nextOffset: offset, highWatermark: log.next, logStartOffset: 0)
             found.partitionID = log.id
             for batch in log.batches where batch.baseOffset + batch.count > offset {
-                guard found.bytes.isEmpty || found.bytes.count + batch.bytes.count <= maxBytes else { break }
+                guard found.bytes.isEmpty || found.bytes.count + batch.bytes.count <= position.maxBytes else { break }
                 found.bytes += batch.bytes
                 found.nextOffset = batch.baseOffset + batch.count
             }
@@ -190,8 +201,8 @@ final class FakeBroker: BrokerService {
             let step: UInt32 = 5
             queue.asyncAfter(deadline: .now() + .milliseconds(Int(step))) {
                 self.fetch(
-                    topic: topic, partition: partition, offset: offset, maxBytes: maxBytes,
-                    waitMilliseconds: waitMilliseconds > step ? waitMilliseconds - step : 0, completion: completion)
+                    position, waitMilliseconds: waitMilliseconds > step ? waitMilliseconds - step : 0, from: replica,
+                    isolation: isolation, completion: completion)
             }
         } else {
             queue.async { completion(result) }
@@ -202,16 +213,32 @@ final class FakeBroker: BrokerService {
         topic: String, partition: UInt32, from replica: ReadReplica,
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {
-        if let failure = state.withLock({ $0.failure }) { return completion(.failure(failure)) }
-        let id = state.withLock { $0.topics[topic]?.first?.id ?? 0 }
-        offsets(topic: topic, partition: partition) { result in
-            completion(
-                result.map { offsets in
-                    var offsets = offsets
-                    offsets.partitionID = id
-                    return offsets
-                })
+        let result: Result<PartitionOffsets, RequestError> = state.withLock { state in
+            if let failure = state.failure { return .failure(failure) }
+            guard let partitions = state.topics[topic], partitions.indices.contains(Int(partition)) else {
+                return .failure(Self.unknown(topic, partition))
+            }
+            var offsets = PartitionOffsets(logStartOffset: 0, highWatermark: partitions[Int(partition)].next)
+            offsets.partitionID = partitions[Int(partition)].id
+            return .success(offsets)
         }
+        completion(result)
+    }
+
+    func skipRecords(
+        olderThan time: Int64, topic: String, partition: UInt32, from offset: UInt64,
+        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
+    ) {
+        completion(.success(offset))
+    }
+
+    func newestIndexedTime(topic: String, partition: UInt32, in offsets: Range<UInt64>) -> Int64? { nil }
+
+    func describe(
+        topics: [String], waitMilliseconds: UInt32,
+        completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void
+    ) {
+        completion(.success(describe()))
     }
 
     func describe() -> ClusterDescription {

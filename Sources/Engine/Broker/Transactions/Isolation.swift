@@ -1,5 +1,4 @@
 // What a reader sees of transactions.
-package import Cluster
 
 /// The records that a read may return.
 package enum Isolation: Hashable, Sendable {
@@ -15,12 +14,4 @@ package struct AbortedTransaction: Hashable, Sendable {
     /// Its first record in the partition, or at least its first one in the offsets that were asked for.
     package let firstOffset: UInt64
     package let markerOffset: UInt64
-}
-
-/// A broker whose readers choose their isolation. ``BrokerService`` reads what is committed.
-package protocol IsolatingService: Sendable {
-    /// Reads as ``BrokerService`` does: dense batches, and no markers.
-    func fetch(
-        _ position: FetchPosition, waitMilliseconds: UInt32, from replica: ReadReplica, isolation: Isolation,
-        completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void)
 }

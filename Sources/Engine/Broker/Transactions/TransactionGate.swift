@@ -44,10 +44,10 @@ final class TransactionGate: Sendable {
     private enum Step { case pass, ask, wait, refuse }
 
     private let state: Mutex<State> = Mutex(State())
-    private let coordinators: (any TransactionCoordinators)?
+    private let coordinators: any TransactionCoordinators
     private let inbox: HostInbox
 
-    init(coordinators: (any TransactionCoordinators)?, inbox: HostInbox) {
+    init(coordinators: any TransactionCoordinators, inbox: HostInbox) {
         (self.coordinators, self.inbox) = (coordinators, inbox)
     }
 
@@ -79,7 +79,7 @@ final class TransactionGate: Sendable {
     }
 
     private func ask(for key: Key, in partition: Partition, term: UInt64) {
-        guard let coordinators, inbox.allows(FeatureLevel.transactions) else {
+        guard inbox.allows(FeatureLevel.transactions) else {
             return open(
                 key, .invalid(.outsideTransaction, "the cluster has no transactions until all nodes are upgraded"))
         }

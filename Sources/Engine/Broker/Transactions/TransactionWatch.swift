@@ -25,9 +25,9 @@ final class TransactionWatch: Sendable {
     private let topics: TopicTable
     private let statuses: StatusTable
     private let inbox: HostInbox
-    private let coordinators: (any TransactionCoordinators)?
+    private let coordinators: any TransactionCoordinators
 
-    init(topics: TopicTable, statuses: StatusTable, inbox: HostInbox, coordinators: (any TransactionCoordinators)?) {
+    init(topics: TopicTable, statuses: StatusTable, inbox: HostInbox, coordinators: any TransactionCoordinators) {
         (self.topics, self.statuses, self.inbox, self.coordinators) = (topics, statuses, inbox, coordinators)
     }
 
@@ -73,7 +73,7 @@ final class TransactionWatch: Sendable {
     /// check asks again.
     private func check(_ open: TransactionTable.Open, of partition: Partition, time: Int64) {
         let producer = ProducerIdentity(id: open.producerID, epoch: open.epoch)
-        coordinators?.awaitsMarker(of: producer, in: partition) { [inbox] result in
+        coordinators.awaitsMarker(of: producer, in: partition) { [inbox] result in
             guard result == .success(false) else { return }
             let marker = TransactionMarker(
                 producerID: producer.id, epoch: producer.epoch, commits: false,
@@ -84,7 +84,7 @@ final class TransactionWatch: Sendable {
     }
 
     private func check(_ cut: UInt64, of partition: Partition) {
-        coordinators?.hasCut(through: cut) { result in
+        coordinators.hasCut(through: cut) { result in
             if result == .success(false) { partition.withGrants { grants, _ in grants.note(endedCut: cut) } }
         }
     }

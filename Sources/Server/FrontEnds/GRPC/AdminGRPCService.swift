@@ -11,21 +11,18 @@ import SwiftProtobuf
 
 /// `strata.v1.Admin` over a node's topics.
 package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
-    let topics: ServiceHandle<any TopicAdministration>
     let cluster: ServiceHandle<any ClusterAdministration>
     /// Returns this node's details.
     package let node: @Sendable () -> NodeDetails
-    let broker: ServiceHandle<any BrokerService>
+    let broker: ServiceHandle<ReplicatedBroker>
     let requests: RequestMetrics
 
     package init(
-        topics: ServiceHandle<any TopicAdministration>, cluster: ServiceHandle<any ClusterAdministration>,
-        broker: ServiceHandle<any BrokerService>,
+        broker: ServiceHandle<ReplicatedBroker>, cluster: ServiceHandle<any ClusterAdministration>,
         requests: RequestMetrics, node: @escaping @Sendable () -> NodeDetails
     ) {
         self.broker = broker
         self.requests = requests
-        self.topics = topics
         self.cluster = cluster
         self.node = node
     }
@@ -33,15 +30,15 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     func deleteTopic(
         request: Strata_V1_DeleteTopicRequest, context: ServerContext
     ) async throws -> Strata_V1_DeleteTopicResponse {
-        try await topics.call(.write) { $0.deleteTopic(request.name, completion: $1) }.orStatus()
+        try await broker.call(.write) { $0.deleteTopic(request.name, completion: $1) }.orStatus()
         return .init()
     }
 
     func addPartitions(
         request: Strata_V1_AddPartitionsRequest, context: ServerContext
     ) async throws -> Strata_V1_AddPartitionsResponse {
-        try await topics.call(.write) {
-            $0.addPartitions(to: request.name, count: request.count, completion: $1)
+        try await broker.call(.write) {
+            $0.addPartitions(to: request.name, count: request.count, on: [], isDryRun: false, completion: $1)
         }.orStatus()
         return .init()
     }
@@ -50,7 +47,7 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
         request: Strata_V1_ChangeTopicRequest, context: ServerContext
     ) async throws -> Strata_V1_ChangeTopicResponse {
         let settings = try request.settings.asTopicSettings().orStatus()
-        try await topics.call(.write) {
+        try await broker.call(.write) {
             $0.changeTopic(
                 request.name, replicationFactor: request.replicationFactor, settings: settings, completion: $1)
         }.orStatus()
@@ -60,7 +57,7 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     func deleteRecords(
         request: Strata_V1_DeleteRecordsRequest, context: ServerContext
     ) async throws -> Strata_V1_DeleteRecordsResponse {
-        let start = try await topics.call(.write) {
+        let start = try await broker.call(.write) {
             $0.deleteRecords(
                 topic: request.topic, partition: request.partition, before: request.beforeOffset, completion: $1)
         }.orStatus()
@@ -82,7 +79,7 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     private func place(
         _ request: Strata_V1_PlacePartitionRequest, isDryRun: Bool
     ) async throws -> Strata_V1_PlacePartitionResponse {
-        try await topics.call(.write) {
+        try await broker.call(.write) {
             $0.place(
                 topic: request.topic, partition: request.partition, on: request.nodes, isDryRun: isDryRun,
                 completion: $1)
@@ -93,7 +90,7 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
     func balanceReplicas(
         request: Strata_V1_BalanceReplicasRequest, context: ServerContext
     ) async throws -> Strata_V1_BalanceReplicasResponse {
-        let moves = try await topics.call(.write) { $0.balance(isDryRun: request.dryRun, completion: $1) }.orStatus()
+        let moves = try await broker.call(.write) { $0.balance(isDryRun: request.dryRun, completion: $1) }.orStatus()
         return .with { response in
             response.moves = moves.map { move in
                 .with {

@@ -235,16 +235,10 @@ extension BrokerGRPCService {
     ) async -> Result<FetchedBatches, RequestError> {
         let timeout = Int64(wait) + PendingRequests.defaultMilliseconds
         return await broker.call(.read, within: timeout, until: end) { broker, done in
-            let replica: ReadReplica = request.allowFollower ? .any : .leader
-            if request.readUncommitted, let broker = broker as? any IsolatingService {
-                let position = FetchPosition(
-                    topic: request.topic, partition: request.partition, offset: offset, maxBytes: bytesMax)
-                return broker.fetch(
-                    position, waitMilliseconds: wait, from: replica, isolation: .uncommitted, completion: done)
-            }
             broker.fetch(
-                topic: request.topic, partition: request.partition, offset: offset, maxBytes: bytesMax,
-                waitMilliseconds: wait, from: replica, completion: done)
+                FetchPosition(topic: request.topic, partition: request.partition, offset: offset, maxBytes: bytesMax),
+                waitMilliseconds: wait, from: request.allowFollower ? .any : .leader,
+                isolation: request.readUncommitted ? .uncommitted : .committed, completion: done)
         }
     }
 

@@ -16,12 +16,11 @@ import Synchronization
 package final class KafkaEngine: Sendable {
     package typealias Handle = ServiceHandle<KafkaEngine>
 
-    let broker: any KafkaRecordService
+    let broker: ReplicatedBroker
     let groups: any KafkaGroupService
-    let topics: any KafkaTopicService
 
-    package init(broker: any KafkaRecordService & KafkaTopicService, groups: any KafkaGroupService) {
-        (self.broker, self.groups, topics) = (broker, groups, broker)
+    package init(broker: ReplicatedBroker, groups: any KafkaGroupService) {
+        (self.broker, self.groups) = (broker, groups)
     }
 }
 

@@ -201,9 +201,9 @@ enum ConfigHandlers {
                     .changeTopic(resource.name), unless: problem, audit: isDryRun ? .dryRun : .detail(resource.detail)
                 ) { engine, completion in
                     if isDryRun || changes.isEmpty {
-                        return engine.topics.validate(changes, of: resource.name, completion: completion)
+                        return engine.broker.validate(changes, of: resource.name, completion: completion)
                     }
-                    engine.topics.changeTopic(
+                    engine.broker.changeTopic(
                         resource.name, replicationFactor: 0, settings: changes, completion: completion)
                 }
             }

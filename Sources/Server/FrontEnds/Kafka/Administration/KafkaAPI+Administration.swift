@@ -1,11 +1,8 @@
 // The APIs that create, change and delete topics, and the codes of their failures. Every node accepts them, except that
 // DeleteRecords goes to a partition's leader.
-package import Broker
+import Broker
 import FrontEndKit
 import KafkaProtocol
-
-/// What the handlers of topics need from a node.
-package typealias KafkaTopicService = TopicAdministration & TopicValidation & ReplicaAssignment
 
 extension KafkaAPI {
     static let administration: [KafkaAPI] = [

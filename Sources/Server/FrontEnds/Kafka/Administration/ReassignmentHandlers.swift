@@ -55,7 +55,7 @@ enum ReassignmentHandlers {
         }
         let detail = "\(topic.partitions.count) partitions of \(topic.name.excerpt): " + moves.joined(separator: ", ")
         return await calls.change(.placeReplicas, audit: .detail(detail)) {
-            $0.topics.reassign(replicas, of: topic.name, keepsFactor: keepsFactor, completion: $1)
+            $0.broker.reassign(replicas, of: topic.name, keepsFactor: keepsFactor, completion: $1)
         }
     }
 

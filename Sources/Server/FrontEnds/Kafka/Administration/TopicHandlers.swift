@@ -59,7 +59,7 @@ enum TopicHandlers {
             .createTopic(topic.name), unless: isRepeated ? .repeatedTopic : problem(of: wanted) ?? settings.refusal,
             audit: isDryRun ? .dryRun : .detail(detail)
         ) { engine, completion in
-            if isDryRun { return engine.topics.validate(topic, completion: completion) }
+            if isDryRun { return engine.broker.validate(topic, completion: completion) }
             engine.broker.createTopic(topic, ifNotExists: false, completion: completion)
         }
         var answer = CreateTopicsResponse.Topic()
@@ -138,7 +138,7 @@ enum TopicHandlers {
         } else if let name = answer.name {
             answer.id = (try? names.get())?.first { $0.value == name }?.key ?? topic.id
             result = await calls.change(.deleteTopic(name)) {
-                $0.topics.deleteTopic(name, completion: $1)
+                $0.broker.deleteTopic(name, completion: $1)
             }
         }
         (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
@@ -161,7 +161,7 @@ enum TopicHandlers {
                 .growTopic(topic.name), unless: problem,
                 audit: request.validateOnly ? .dryRun : .detail("partitions \(count)")
             ) {
-                $0.topics.addPartitions(
+                $0.broker.addPartitions(
                     to: topic.name, count: count, on: replicas, isDryRun: request.validateOnly, completion: $1)
             }
             return CreatePartitionsResponse.Topic(
@@ -205,13 +205,13 @@ enum TopicHandlers {
             audit: .detail("partition \(partition.index), before \(partition.offset)")
         ) { engine, completion in
             if let offset = UInt64(exactly: partition.offset) {
-                return engine.topics.deleteRecords(
+                return engine.broker.deleteRecords(
                     topic: topic, partition: number, before: offset, completion: completion)
             }
-            engine.broker.offsets(topic: topic, partition: number) { found in
+            engine.broker.offsets(topic: topic, partition: number, from: .leader) { found in
                 switch found {
                 case .success(let offsets):
-                    engine.topics.deleteRecords(
+                    engine.broker.deleteRecords(
                         topic: topic, partition: number, before: offsets.highWatermark, completion: completion)
                 case .failure(let error): completion(.failure(error))
                 }

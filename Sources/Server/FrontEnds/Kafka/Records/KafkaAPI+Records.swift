@@ -1,10 +1,6 @@
 // The APIs that write and read records.
-package import Broker
+import Broker
 import KafkaProtocol
-
-/// What these APIs ask of the broker.
-package typealias KafkaRecordService = BrokerService & TimeIndexService & LeaderService & ReplicaInspection
-    & IsolatingService
 
 extension KafkaAPI {
     static let records: [KafkaAPI] = [

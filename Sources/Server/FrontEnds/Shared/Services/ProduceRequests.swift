@@ -56,7 +56,6 @@ package final class ProduceRequests: @unchecked Sendable {
     /// The services and metrics that all connections of a front end share.
     package struct Service: Sendable {
         fileprivate let broker: ServiceHandle<any BrokerService>
-        fileprivate let producers: ServiceHandle<(any ProducerService)?>
         fileprivate let inbox: HostInbox?
         fileprivate let clock: AgreedClock
         fileprivate let metrics: OperationMetrics
@@ -65,7 +64,6 @@ package final class ProduceRequests: @unchecked Sendable {
         package init(broker: ServiceHandle<any BrokerService>, inbox: HostInbox?, metrics: OperationMetrics) {
             (self.broker, self.inbox, self.metrics) = (broker, inbox, metrics)
             clock = AgreedClock(of: inbox)
-            producers = broker.map { $0 as? any ProducerService }
         }
     }
 
@@ -153,7 +151,7 @@ package final class ProduceRequests: @unchecked Sendable {
 
     private func isCompressed(_ batch: BatchRequest) -> Bool {
         RecordBatchView.isCompressed(batch.bytes)
-            || service.producers.current??.recompresses(topic: batch.topic) == true
+            || service.broker.current?.recompresses(topic: batch.topic) == true
     }
 
     private func counted(_ batch: consuming BatchRequest) -> BatchRequest {
@@ -199,7 +197,7 @@ package final class ProduceRequests: @unchecked Sendable {
     }
 
     private func sendWithSlot(_ batch: BatchRequest, as number: UInt64) async {
-        guard isCompressed(batch), let slots = service.producers.current??.decompression else {
+        guard isCompressed(batch), let slots = service.broker.current?.decompression else {
             return send(batch, as: number)
         }
         await slots.run(batchBytes: batch.bytes.count) { send(batch, as: number) }
@@ -213,19 +211,15 @@ package final class ProduceRequests: @unchecked Sendable {
         let completion: @Sendable (Result<ProduceReceipt, RequestError>) -> Void = {
             self.post(Outcome(number: number, result: $0, time: isTimed ? MonotonicClock.now() : nil))
         }
-        if let broker = service.producers.current ?? nil {
+        // Only `current` is inlined, so ask it first.
+        switch service.broker.current.map({ .success($0) }) ?? service.broker.result {
+        case .failure(let error): post(Outcome(number: number, result: .failure(error)))
+        case .success(let broker):
             let acks = batch.isKafkaAcksOne ? broker.kafkaAcksOne(topic: batch.topic) : batch.acks
-            return broker.produce(
+            broker.produce(
                 topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: acks,
                 waitMilliseconds: UInt32(wait), from: UInt64(UInt(bitPattern: ObjectIdentifier(self))),
                 completion: completion)
-        }
-        switch service.broker.result {
-        case .failure(let error): post(Outcome(number: number, result: .failure(error)))
-        case .success(let broker):
-            broker.produce(
-                topic: batch.topic, partition: batch.partition, batch: batch.bytes, acks: batch.acks,
-                waitMilliseconds: UInt32(wait), completion: completion)
         }
     }
 

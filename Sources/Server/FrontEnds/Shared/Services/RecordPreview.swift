@@ -100,8 +100,8 @@ package struct RecordPreview: Hashable, Sendable {
             let last = end - min(span, end - offsets.logStartOffset)
             let result = await PendingRequests.shared.run(.read, within: left) {
                 broker.fetch(
-                    topic: topic, partition: partition, offset: last, maxBytes: 1, waitMilliseconds: 0, from: .any,
-                    completion: $0)
+                    FetchPosition(topic: topic, partition: partition, offset: last, maxBytes: 1), waitMilliseconds: 0,
+                    from: .any, isolation: .committed, completion: $0)
             }
             // Retention has removed the older records meanwhile.
             if case .failure(.invalid(.offsetOutOfRange, _)) = result { break }

@@ -26,9 +26,7 @@ package struct TimestampSearch: Sendable {
     private let isolation: Isolation
     private let end: StreamEnd
 
-    /// - Parameters:
-    ///   - isolation: `uncommitted` needs a broker that is an `IsolatingService`.
-    ///   - end: stops the search.
+    /// - Parameter end: stops the search.
     package init(
         broker: any BrokerService, topic: String, partition: UInt32,
         from replica: ReadReplica, isolation: Isolation = .committed, until end: StreamEnd
@@ -48,7 +46,7 @@ package struct TimestampSearch: Sendable {
         // With the index complete, the scan can begin at a time that few records reach.
         _ = try await skip(olderThan: .max, from: offsets.logStartOffset, below: limit)
         let range = min(offsets.logStartOffset, limit)..<limit
-        if let known = index?.newestIndexedTime(topic: topic, partition: partition, in: range) {
+        if let known = broker.newestIndexedTime(topic: topic, partition: partition, in: range) {
             for margin in Self.marginsMilliseconds where known >= .min + margin {
                 if let found = try await scan(offsets, from: known - margin, findsNewest: true) { return found }
             }
@@ -59,8 +57,6 @@ package struct TimestampSearch: Sendable {
     private func limit(of offsets: PartitionOffsets) -> UInt64 {
         isolation == .committed ? offsets.stableOffset : offsets.highWatermark
     }
-
-    private var index: (any TimeIndexService)? { broker as? any TimeIndexService }
 
     /// - Parameter findsNewest: goes on after a match, and then searches only for newer records.
     private func scan(_ offsets: PartitionOffsets, from earliest: Int64, findsNewest: Bool) async throws -> Match? {
@@ -85,12 +81,11 @@ package struct TimestampSearch: Sendable {
 
     /// Returns the first offset from `offset` on that the index can't rule out.
     private func skip(olderThan time: Int64, from offset: UInt64, below limit: UInt64) async throws -> UInt64 {
-        guard let index else { return offset }
         var next = offset
         while next < limit {
             let from = next
             next = try await PendingRequests.shared.run(.read, until: end) {
-                index.skipRecords(olderThan: time, topic: topic, partition: partition, from: from, completion: $0)
+                broker.skipRecords(olderThan: time, topic: topic, partition: partition, from: from, completion: $0)
             }.get()
             if next == from { break }
         }
@@ -102,14 +97,8 @@ package struct TimestampSearch: Sendable {
         batches: [RecordBatchView], holesEnd: UInt64, grant: MemoryGrant?
     ) {
         let fetched: FetchedBatches = try await PendingRequests.shared.run(.read, until: end) {
-            if isolation == .uncommitted, let broker = broker as? any IsolatingService {
-                let position = FetchPosition(
-                    topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes)
-                return broker.fetch(position, waitMilliseconds: 0, from: replica, isolation: isolation, completion: $0)
-            }
-            broker.fetch(
-                topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes, waitMilliseconds: 0,
-                from: replica, completion: $0)
+            let position = FetchPosition(topic: topic, partition: partition, offset: offset, maxBytes: Self.fetchBytes)
+            broker.fetch(position, waitMilliseconds: 0, from: replica, isolation: isolation, completion: $0)
         }.get()
         if fetched.bytes.isEmpty, fetched.nextOffset > offset { return ([], fetched.nextOffset, nil) }
         if fetched.bytes.isEmpty, fetched.highWatermark <= offset {

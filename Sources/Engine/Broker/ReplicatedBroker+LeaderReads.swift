@@ -18,32 +18,8 @@ package struct TermEnd: Hashable, Sendable {
     package let offset: UInt64
 }
 
-/// The reads of a client that tracks leaders.
-package protocol LeaderService: Sendable {
-    var clusterID: String { get }
-
+extension ReplicatedBroker {
     /// Returns nil unless this node leads the partition and has applied an entry of its own term. Does not wait.
-    func leadership(topic: String, partition: UInt32) -> Leadership?
-
-    /// Whether this node would serve a read at this position now. Does not wait.
-    func serves(_ position: FetchPosition) -> Bool
-
-    /// Reads committed batches of many partitions, in their order, until `maxBytes` are used. Waits for no records.
-    ///
-    /// The first batch that is found is returned whatever its size, so that a consumer always advances.
-    /// While memory is short, the read returns less; if it has waited too long for memory, it returns no batch.
-    /// Markers and aborted records are among the batches, as Kafka's clients expect.
-    func fetch(
-        _ positions: [FetchPosition], maxBytes: Int, isolation: Isolation,
-        completion: @escaping @Sendable (FetchedPartitions) -> Void)
-
-    /// Finds the end of a term, once a majority has confirmed the leader. Completes with nil for a future term.
-    func end(
-        ofTerm term: UInt64, topic: String, partition: UInt32,
-        completion: @escaping @Sendable (Result<TermEnd?, RequestError>) -> Void)
-}
-
-extension ReplicatedBroker: LeaderService {
     package func leadership(topic: String, partition: UInt32) -> Leadership? {
         guard let local = topics.partition(partition, of: topic), let status = statuses.status(of: local.group),
             status.role == .leader, local.appliedTerm == status.term
@@ -51,8 +27,14 @@ extension ReplicatedBroker: LeaderService {
         return Leadership(term: status.term, logStartOffset: local.logStartOffset)
     }
 
+    /// Whether this node would serve a read at this position now. Does not wait.
     package func serves(_ position: FetchPosition) -> Bool { (try? source(of: position).get()) != nil }
 
+    /// Reads committed batches of many partitions, in their order, until `maxBytes` are used. Waits for no records.
+    ///
+    /// The first batch that is found is returned whatever its size, so that a consumer always advances.
+    /// While memory is short, the read returns less; if it has waited too long for memory, it returns no batch.
+    /// Markers and aborted records are among the batches, as Kafka's clients expect.
     package func fetch(
         _ positions: [FetchPosition], maxBytes: Int, isolation: Isolation,
         completion: @escaping @Sendable (FetchedPartitions) -> Void
@@ -151,6 +133,7 @@ extension ReplicatedBroker: LeaderService {
         }
     }
 
+    /// Finds the end of a term, once a majority has confirmed the leader. Completes with nil for a future term.
     package func end(
         ofTerm term: UInt64, topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<TermEnd?, RequestError>) -> Void
@@ -174,7 +157,7 @@ extension Partition {
     /// learns offsets that are not committed yet.
     func isBeyondLog(_ offset: UInt64) -> Bool { offset > highWatermark && offset > log.nextOffset }
 
-    /// See ``LeaderService/end(ofTerm:topic:partition:completion:)``. Blocks on the disk.
+    /// See ``ReplicatedBroker/end(ofTerm:topic:partition:completion:)``. Blocks on the disk.
     fileprivate func end(ofTerm term: UInt64) -> Result<TermEnd?, RequestError> {
         let current = appliedTerm
         guard term < current else {
