@@ -21,7 +21,7 @@ private final class NoTopics: TopicDirectory {
     func leader(of group: GroupID) -> MemberAddress? { nil }
     func layout(of topic: String) -> TopicLayout? { nil }
     func name(of id: UInt64) -> String? { nil }
-    func highWatermark(of partition: TopicPartition) -> UInt64? { nil }
+    func offsets(of partition: TopicPartition) -> Range<UInt64>? { nil }
     func partition(_ number: UInt32, of topic: String) throws(RequestError) -> TopicPartition {
         throw .unavailable("there are no topics")
     }
@@ -34,7 +34,8 @@ private final class NoTopics: TopicDirectory {
         let coordinator = try Coordinator(number: 3, group: GroupID(rawValue: 20), store: store) { 0 }
         let statuses = StatusTable()
         let groups = ReplicatedGroups(
-            inbox: HostInbox {}, statuses: statuses, directory: NoTopics(), blocking: InlineExecutor(), clock: { 0 })
+            inbox: HostInbox {}, statuses: statuses, directory: NoTopics(), participants: nil,
+            blocking: InlineExecutor(), clock: { 0 })
         groups.insert(coordinator)
         defer { groups.close() }
         let errors = Mutex<[RequestError]>([])

@@ -114,6 +114,9 @@ package protocol ConsumerGroupService: AnyObject, Sendable {
     func offsets(
         of group: String, completion: @escaping @Sendable (Result<[CommittedOffset], RequestError>) -> Void)
 
+    /// Reads a group's offsets as ``offsets(of:completion:)`` does, and names those that open transactions hold.
+    func stableOffsets(of group: String, completion: @escaping @Sendable (Result<StableOffsets, RequestError>) -> Void)
+
     /// Describes a group.
     func describe(_ group: String, completion: @escaping @Sendable (Result<GroupDescription, RequestError>) -> Void)
 

@@ -5,10 +5,11 @@ package import Cluster
 package import ConsumerGroups
 import Storage
 
-extension ReplicatedGroups: ClassicGroupService {
+extension ReplicatedGroups {
     /// Attempts per join request. A join is retried when another rebalance starts before it is answered.
     private static let joinsMax = 3
 
+    /// Finds the node that coordinates a group; nil stands for this node. The first call creates the internal topic.
     package func findCoordinator(
         of group: String, completion: @escaping @Sendable (Result<MemberAddress?, RequestError>) -> Void
     ) {
@@ -22,6 +23,10 @@ extension ReplicatedGroups: ClassicGroupService {
         }
     }
 
+    /// Lets the next join with this member id enter the group as a new member.
+    ///
+    /// A client that learns its id before it waits for a rebalance can repeat its join after a broken connection, and
+    /// leaves no second member behind (KIP-394).
     package func reserveMemberID(
         for join: ClassicJoin, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
@@ -37,10 +42,7 @@ extension ReplicatedGroups: ClassicGroupService {
         }
     }
 
-    /// Joins or rejoins a classic group. The service fills in the request's time.
-    ///
-    /// A join during a rebalance, or one that starts it, completes when the next generation begins. Any other join
-    /// completes with the current generation.
+    /// Joins or rejoins a group, and waits until its next generation begins.
     package func join(
         _ join: ClassicJoin, completion: @escaping @Sendable (Result<ClassicJoined, RequestError>) -> Void
     ) {
@@ -126,9 +128,7 @@ extension ReplicatedGroups: ClassicGroupService {
         }
     }
 
-    /// Keeps a classic member's session alive.
-    ///
-    /// `generation` comes from the join response. The error `rebalanceInProgress` (27) asks the member to rejoin.
+    /// Keeps a member's session alive.
     package func heartbeat(
         _ name: GroupMemberName, instanceID: String?, generation: Int32,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -145,7 +145,7 @@ extension ReplicatedGroups: ClassicGroupService {
         }
     }
 
-    /// Removes a member from a classic group. The service fills in the request's time.
+    /// Removes a member.
     package func leave(_ leave: ClassicLeave, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         order(leave.group, completion) { groups, leadership in
             let name = GroupMemberName(group: leave.group, member: leave.memberID)

@@ -81,6 +81,7 @@ extension ReplicatedGroups {
         }
     }
 
+    /// Removes offsets of a group without members.
     package func deleteOffsets(
         _ partitions: [TopicPartition], of group: String,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void

@@ -29,14 +29,6 @@ package final class ReplicatedGroups: ConsumerGroupService {
     private let ownSettings: CoordinatorSettings
 
     /// Creates the service. It accesses coordinators on `blocking`; `clock` returns monotonic nanoseconds.
-    package convenience init(
-        inbox: HostInbox, statuses: StatusTable, directory: any TopicDirectory, blocking: any BlockingExecutor,
-        clock: @escaping @Sendable () -> UInt64
-    ) {
-        self.init(
-            inbox: inbox, statuses: statuses, directory: directory, participants: nil, blocking: blocking, clock: clock)
-    }
-
     package init(
         inbox: HostInbox, statuses: StatusTable, directory: any TopicDirectory,
         participants: (any TransactionParticipants)?, settings: CoordinatorSettings = CoordinatorSettings(),
@@ -274,6 +266,8 @@ package final class ReplicatedGroups: ConsumerGroupService {
         self.heartbeat(heartbeat, completion) { _, _ in .success(heartbeat) }
     }
 
+    /// Handles a heartbeat of Kafka's consumer protocol, with an epoch of 0 or more.
+    /// - Parameter mayRead: whether the member's pattern may match a topic. Any thread calls it.
     package func heartbeat(
         _ changes: KafkaHeartbeat, mayRead: @escaping @Sendable (String) -> Bool,
         completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void
@@ -398,6 +392,8 @@ package final class ReplicatedGroups: ConsumerGroupService {
         }
     }
 
+    /// The groups that this node coordinates, sorted by name, so that the lists of all nodes hold each group once.
+    /// Fails while one of this node's coordinators has no leader.
     package func listCoordinated(completion: @escaping @Sendable (Result<[GroupDescription], RequestError>) -> Void) {
         let serving = all.filter { statuses.outage(of: $0.group) == nil }
         guard !serving.contains(where: isElecting) else { return completion(.failure(Self.electing)) }

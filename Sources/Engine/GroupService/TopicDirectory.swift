@@ -29,16 +29,8 @@ package protocol TopicDirectory: AnyObject, Sendable {
     /// The ids of all topics, and the highest id that this node can know. A higher id belongs to a newer topic.
     var topicIDs: (known: Set<UInt64>, newest: UInt64) { get }
 
-    /// The first offset of a partition that is not committed; nil when this node does not hold the partition.
-    func highWatermark(of partition: TopicPartition) -> UInt64?
-
     /// The offsets of a partition that can be read; nil when this node does not know them.
     func offsets(of partition: TopicPartition) -> Range<UInt64>?
-}
-
-extension TopicDirectory {
-    /// Assumes that no record was removed.
-    package func offsets(of partition: TopicPartition) -> Range<UInt64>? { highWatermark(of: partition).map { 0..<$0 } }
 }
 
 extension Coordinator {

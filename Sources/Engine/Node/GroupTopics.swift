@@ -80,8 +80,6 @@ final class GroupTopics: TopicDirectory {
         return (topics.ids, newest)
     }
 
-    func highWatermark(of partition: TopicPartition) -> UInt64? { replica(of: partition)?.highWatermark }
-
     func offsets(of partition: TopicPartition) -> Range<UInt64>? {
         replica(of: partition).flatMap { $0.offsets(given: statuses.status(of: $0.group)) }
     }

@@ -14,7 +14,7 @@ import Testing
 @testable import GRPCFrontEnd
 @testable import ServerConfig
 
-/// One coordinator without a log; the only topic is `events`, with two partitions.
+/// One coordinator without a log or transactions; the only topic is `events`, with two partitions.
 private final class FakeGroups: ConsumerGroupService {
     private static let events = TopicLayout(name: "events", id: 7, partitions: 2)
     private let groups = Mutex(GroupCoordinator(limits: GroupLimits()))
@@ -67,6 +67,12 @@ private final class FakeGroups: ConsumerGroupService {
 
     func offsets(of group: String, completion: @escaping @Sendable (Result<[CommittedOffset], RequestError>) -> Void) {
         completion(.success(groups.withLock { $0.committedOffsets(of: group) }))
+    }
+
+    func stableOffsets(
+        of group: String, completion: @escaping @Sendable (Result<StableOffsets, RequestError>) -> Void
+    ) {
+        offsets(of: group) { completion($0.map { StableOffsets(offsets: $0, unstable: []) }) }
     }
 
     func describe(_ group: String, completion: @escaping @Sendable (Result<GroupDescription, RequestError>) -> Void) {

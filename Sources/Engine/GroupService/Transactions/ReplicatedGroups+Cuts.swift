@@ -9,6 +9,11 @@ extension ReplicatedGroups {
     /// Nanoseconds for which a hold waits for the markers of earlier commits.
     private static let quietTimeout: UInt64 = 4_000_000_000
 
+    /// Carries out a step of a backup's cut at all coordinators. Any node may be asked.
+    ///
+    /// Completes with false if the cluster has no coordinators, or can't have transactions yet. Fails with the reason
+    /// `invalidState` if the backup must begin again with a higher number.
+    /// - Parameter number: above 0; Unix milliseconds times 65,536, plus a random part.
     package func cut(
         _ step: CutStep, number: UInt64, completion: @escaping @Sendable (Result<Bool, RequestError>) -> Void
     ) {

@@ -4,6 +4,8 @@ package import Cluster
 package import ConsumerGroups
 
 extension ReplicatedGroups {
+    /// Keeps offsets until the transaction ends. The group's coordinator answers, and the group must have been added.
+    /// A commit without a member is not checked against the group's members.
     package func commit(
         _ commit: NamedCommit, in producer: TransactionalProducer,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void

@@ -5,7 +5,12 @@ package import ConsumerGroups
 import Storage
 import Synchronization
 
-extension ReplicatedGroups: TransactionService {
+/// The transactions of a cluster.
+///
+/// A transactional id belongs to the coordinator that a group of the same name would have. Other nodes answer
+/// `notLeader`. A refusal is `RequestError.invalid` with a `groupErrorCode`: see ``TransactionRefusal/Reason``. Until
+/// every member can read transactions, changes fail with `unsupported`. A request may be repeated after any failure.
+extension ReplicatedGroups {
     /// A coordinator that this node leads, and whose desk is current.
     struct Led: Sendable {
         let coordinator: Coordinator
@@ -25,6 +30,8 @@ extension ReplicatedGroups: TransactionService {
 
     // MARK: Producers
 
+    /// Fences the earlier instances of an id, and ends their transaction before it answers.
+    /// - Parameter former: the caller's last identity, if it only wants a higher epoch.
     package func initProducer(
         _ id: String, timeoutMs: Int32, former: TransactionalProducer?,
         completion: @escaping @Sendable (Result<TransactionalProducer, RequestError>) -> Void
@@ -63,6 +70,7 @@ extension ReplicatedGroups: TransactionService {
 
     // MARK: Participants
 
+    /// Tells for each partition why it can't take part in a transaction; nil if it can.
     package func check(
         _ partitions: [NamedPartition],
         completion: @escaping @Sendable (Result<[RequestError?], RequestError>) -> Void
@@ -87,6 +95,8 @@ extension ReplicatedGroups: TransactionService {
         directory.catchUp { $0.proceed(orFail: completion) { found(resolveAll()) } }
     }
 
+    /// Adds all these participants or none, and opens a transaction if none is open.
+    /// Completes with the transaction's number.
     package func add(
         _ partitions: [NamedPartition], groups: [String], to producer: TransactionalProducer,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
@@ -119,6 +129,8 @@ extension ReplicatedGroups: TransactionService {
 
     // MARK: Ending
 
+    /// Commits or aborts. It answers when all participants have their markers, or a second after the decision.
+    /// Fails with ``RequestError/Invalid/lateEnd`` if the proof does not cover the open transaction.
     package func end(
         _ producer: TransactionalProducer, commits: Bool, proof: TransactionProof,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -172,6 +184,7 @@ extension ReplicatedGroups: TransactionService {
 
     // MARK: Descriptions
 
+    /// Describes an id at its coordinator's leader.
     package func describeTransaction(
         _ id: String, completion: @escaping @Sendable (Result<TransactionDescription, RequestError>) -> Void
     ) {
@@ -256,6 +269,7 @@ extension ReplicatedGroups: TransactionService {
                 coordinators: led.map(\.coordinator.number), coordinatorCount: UInt32(directory.coordinators.count)))
     }
 
+    /// The statistics of the coordinators that this node leads. Returns at once.
     package var transactionStatistics: TransactionStatistics {
         all.reduce(into: retiredStatistics.withLock { $0 }) { $0.add($1.desk.withLock { $0.statistics }) }
     }

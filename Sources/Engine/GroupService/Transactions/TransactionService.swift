@@ -87,66 +87,6 @@ package struct TransactionStatistics: Hashable, Sendable {
     }
 }
 
-/// The transactions of a cluster.
-///
-/// A transactional id belongs to the coordinator that a group of the same name would have. Other nodes answer
-/// `notLeader`. A refusal is `RequestError.invalid` with a `groupErrorCode`: see ``TransactionRefusal/Reason``. Until
-/// every member can read transactions, changes fail with `unsupported`. A request may be repeated after any failure.
-package protocol TransactionService: AnyObject, Sendable {
-    /// Fences the earlier instances of an id, and ends their transaction before it answers.
-    /// - Parameter former: the caller's last identity, if it only wants a higher epoch.
-    func initProducer(
-        _ id: String, timeoutMs: Int32, former: TransactionalProducer?,
-        completion: @escaping @Sendable (Result<TransactionalProducer, RequestError>) -> Void)
-
-    /// Tells for each partition why it can't take part in a transaction; nil if it can.
-    func check(
-        _ partitions: [NamedPartition],
-        completion: @escaping @Sendable (Result<[RequestError?], RequestError>) -> Void)
-
-    /// Adds all these participants or none, and opens a transaction if none is open.
-    /// Completes with the transaction's number.
-    func add(
-        _ partitions: [NamedPartition], groups: [String], to producer: TransactionalProducer,
-        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
-
-    /// Keeps offsets until the transaction ends. The group's coordinator answers, and the group must have been added.
-    /// A commit without a member is not checked against the group's members.
-    func commit(
-        _ commit: NamedCommit, in producer: TransactionalProducer,
-        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
-
-    /// Commits or aborts. It answers when all participants have their markers, or a second after the decision.
-    /// Fails with ``RequestError/Invalid/lateEnd`` if the proof does not cover the open transaction.
-    func end(
-        _ producer: TransactionalProducer, commits: Bool, proof: TransactionProof,
-        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
-
-    /// Reads a group's offsets as ``ConsumerGroupService/offsets(of:completion:)`` does.
-    func stableOffsets(of group: String, completion: @escaping @Sendable (Result<StableOffsets, RequestError>) -> Void)
-
-    /// Describes an id at its coordinator's leader.
-    func describeTransaction(
-        _ id: String, completion: @escaping @Sendable (Result<TransactionDescription, RequestError>) -> Void)
-
-    /// Fails with `unavailable` while a coordinator on this node has no leader.
-    /// - Parameter isWanted: selects the ids, in memory and on disk. Nil lists all that are in memory, which include
-    ///   those with unfinished transactions. More than ``TransactionLimits/listedIDsMax`` on disk are refused.
-    func listTransactions(
-        where isWanted: (@Sendable (TransactionDescription) -> Bool)?,
-        completion: @escaping @Sendable (Result<TransactionListing, RequestError>) -> Void)
-
-    /// Carries out a step of a backup's cut at all coordinators. Any node may be asked.
-    ///
-    /// Completes with false if the cluster has no coordinators, or can't have transactions yet. Fails with the reason
-    /// `invalidState` if the backup must begin again with a higher number.
-    /// - Parameter number: above 0; Unix milliseconds times 65,536, plus a random part.
-    func cut(_ step: CutStep, number: UInt64, completion: @escaping @Sendable (Result<Bool, RequestError>) -> Void)
-
-    /// The statistics of the coordinators that this node leads. Returns at once.
-    var transactionStatistics: TransactionStatistics { get }
-}
-
 extension RequestError.Invalid {
     /// A request to end a transaction may be meant for an earlier one. Nothing was changed.
     package static let lateEnd: Self = Self(rawValue: 44)

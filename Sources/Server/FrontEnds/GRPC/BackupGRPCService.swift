@@ -18,11 +18,11 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
     static let beginMilliseconds: Int64 = 60_000
 
     let backups: ServiceHandle<any CutBackupService>
-    let transactions: ServiceHandle<any TransactionService>
+    let transactions: ServiceHandle<ReplicatedGroups>
     /// Reads the files.
     private let reading = DispatchQueue(label: "strata-backup", qos: .utility)
 
-    package init(backups: ServiceHandle<any CutBackupService>, transactions: ServiceHandle<any TransactionService>) {
+    package init(backups: ServiceHandle<any CutBackupService>, transactions: ServiceHandle<ReplicatedGroups>) {
         self.transactions = transactions
         self.backups = backups
     }

@@ -114,9 +114,7 @@ package struct GroupsGRPCService: Strata_V1_ConsumerGroups.SimpleServiceProtocol
     ) async throws -> Strata_V1_FetchOffsetsResponse {
         let grants = try Caller.ofCall.currentGrants()
         let result: Result<StableOffsets, RequestError> = await groups.call(.read) { groups, done in
-            if request.requireStable, let transactions = groups as? any TransactionService {
-                return transactions.stableOffsets(of: request.group, completion: done)
-            }
+            if request.requireStable { return groups.stableOffsets(of: request.group, completion: done) }
             groups.offsets(of: request.group) { done($0.map { StableOffsets(offsets: $0, unstable: []) }) }
         }
         return .with { response in

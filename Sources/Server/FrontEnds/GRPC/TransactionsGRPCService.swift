@@ -13,10 +13,10 @@ import SwiftProtobuf
 package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProtocol {
     private static let timeoutMsDefault: Int32 = 60_000
 
-    private let transactions: ServiceHandle<any TransactionService>
+    private let transactions: ServiceHandle<ReplicatedGroups>
     private let operations: GRPCOperations
 
-    package init(transactions: ServiceHandle<any TransactionService>, operations: GRPCOperations = GRPCOperations()) {
+    package init(transactions: ServiceHandle<ReplicatedGroups>, operations: GRPCOperations = GRPCOperations()) {
         (self.transactions, self.operations) = (transactions, operations)
     }
 

@@ -5,7 +5,7 @@
 package import Broker
 package import Cluster
 package import FrontEndKit
-import GroupService
+package import GroupService
 import KafkaProtocol
 package import Logging
 package import NIOCore
@@ -17,9 +17,9 @@ package final class KafkaEngine: Sendable {
     package typealias Handle = ServiceHandle<KafkaEngine>
 
     let broker: ReplicatedBroker
-    let groups: any KafkaGroupService
+    let groups: ReplicatedGroups
 
-    package init(broker: ReplicatedBroker, groups: any KafkaGroupService) {
+    package init(broker: ReplicatedBroker, groups: ReplicatedGroups) {
         (self.broker, self.groups) = (broker, groups)
     }
 }

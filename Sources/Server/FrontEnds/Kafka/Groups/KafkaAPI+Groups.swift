@@ -1,9 +1,6 @@
 // The APIs of consumer groups, and the codes of their failures.
-package import GroupService
+import GroupService
 import KafkaProtocol
-
-/// What the handlers of groups and of transactions need from a node.
-package typealias KafkaGroupService = ClassicGroupService & TransactionService
 
 extension KafkaAPI {
     static let groups: [KafkaAPI] = [
