@@ -1,4 +1,5 @@
 // The files of a removed group are neither deleted nor reopened while a background task may still change them.
+import Base
 import FileIO
 import Raft
 import SegmentedLog
@@ -16,6 +17,9 @@ private final class CoveringStore: SnapshotStore {
     let mayHaveLeftovers = false
     let flushed = SnapshotPoint(index: 1000, term: 1)
     let firstIndexKept: LogIndex? = 1000
+    let duplicatesLog = false
+    let stateBytes: UInt64 = 0
+    let stateFolder: String? = nil
     var membershipFile: MembershipFile { MembershipFile(path: "data/members", fileSystem: fileSystem) }
 
     init(fileSystem: any FileSystem) { self.fileSystem = fileSystem }
@@ -25,6 +29,8 @@ private final class CoveringStore: SnapshotStore {
     func sending(_ isUnderWay: Bool) {}
     func check(_ manifest: SnapshotManifest) {}
     func install(_ manifest: SnapshotManifest, log: SegmentedLog) {}
+    func scrub(_ position: inout ScrubPosition, bytesMax: Int) -> Int? { nil }
+    func mendMetadata() -> [String] { [] }
 }
 
 @Suite(.shared) struct LeavingGroupTests {

@@ -9,6 +9,11 @@ package protocol AccessService: Sendable {
 
     /// Commits a change. After a success, ``accessTable()`` of this node shows the change.
     func change(_ change: AccessChange, completion: @escaping @Sendable (Result<Void, AccessError>) -> Void)
+
+    /// Commits a change unless `objection` returns an error for the very table to which the change would be applied.
+    func change(
+        _ change: AccessChange, unless objection: @escaping @Sendable (AccessTable) -> AccessError?,
+        completion: @escaping @Sendable (Result<Void, AccessError>) -> Void)
 }
 
 /// Why a change of users or roles failed.

@@ -1,14 +1,6 @@
 // Finds the changes after which no administrator could sign in, now or once a token expires. This is advice to the
 // proposer. Replicas must never use it when they apply a change: it depends on a clock, and it can be overridden.
 
-/// An ``AccessService`` that can make a change depend on the table.
-package protocol GuardedAccessService: AccessService {
-    /// Commits a change unless `objection` returns an error for the very table to which the change would be applied.
-    func change(
-        _ change: AccessChange, unless objection: @escaping @Sendable (AccessTable) -> AccessError?,
-        completion: @escaping @Sendable (Result<Void, AccessError>) -> Void)
-}
-
 extension AccessChange {
     /// Whether the change can take an administrator, or an administrator's token, away.
     package var mayLockOut: Bool {

@@ -80,7 +80,7 @@ package final class ReplicatedAccess: AccessService {
     }
 }
 
-extension ReplicatedAccess: GuardedAccessService {
+extension ReplicatedAccess {
     /// How often a change is checked and proposed while other entries of the controller keep coming first. Then it
     /// fails as unavailable.
     private static var judgementsMax: Int { 40 }

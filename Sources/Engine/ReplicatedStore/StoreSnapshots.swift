@@ -228,12 +228,9 @@ package final class StoreSnapshots: SnapshotStore {
     }
 }
 
-extension StoreSnapshots: SizedSnapshotStore {
-    package var snapshotBytes: UInt64 { store.activity.fileBytes + UInt64(store.memory.unwrittenBytes) }
-}
-
-extension StoreSnapshots: ScrubbedSnapshotStore {
-    package var stateBytes: UInt64 { snapshotBytes }
+extension StoreSnapshots {
+    package var duplicatesLog: Bool { true }
+    package var stateBytes: UInt64 { store.activity.fileBytes + UInt64(store.memory.unwrittenBytes) }
     package var stateFolder: String? { "\(directory)/\(kind.rawValue)" }
 
     package func mendMetadata() throws -> [String] { try store.mendMetadata().map { [$0] } ?? [] }

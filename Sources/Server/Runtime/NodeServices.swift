@@ -14,9 +14,9 @@ package final class NodeServices: Sendable {
     package let broker: ReplicatedBroker
     package let consumerGroups: ReplicatedGroups
     package let administration: any ClusterAdministration
-    package let access: any GuardedAccessService
+    package let access: any AccessService
     package let stateHash: any StateHashService
-    package let backups: any CutBackupService
+    package let backups: NodeBackup
     /// Nil while the key-value group is out of service because its files can't be opened.
     package let store: (any KeyValueStore)?
     /// Collects the current statistics of the node's topics.
@@ -29,7 +29,7 @@ package final class NodeServices: Sendable {
     let census: MemoryCensus
 
     /// Call it on the host's thread.
-    init(of node: Node, status: NodeStatusReader, stateHash: any StateHashService, backups: any CutBackupService) {
+    init(of node: Node, status: NodeStatusReader, stateHash: any StateHashService, backups: NodeBackup) {
         (self.status, self.stateHash, self.backups) = (status, stateHash, backups)
         (keyValue, broker, consumerGroups) = (node.keyValue, node.broker, node.consumerGroups)
         (administration, access, store) = (node.administration, node.access, node.store)

@@ -14,7 +14,7 @@ import Testing
 @testable import ServerConfig
 
 @Suite(.exclusive) struct UserRoutesTests {
-    private final class Users: GuardedAccessService {
+    private final class Users: AccessService {
         private let table = Mutex(AccessTable())
 
         func accessTable() -> AccessTable? { table.withLock { $0 } }

@@ -414,8 +414,9 @@ package final class PartitionSnapshots: SnapshotStore {
     }
 }
 
-extension PartitionSnapshots: ScrubbedSnapshotStore {
+extension PartitionSnapshots {
     private var baseFiles: [BaseFile] { partition.base?.view.manifest.files ?? [] }
+    package var duplicatesLog: Bool { false }
     package var stateBytes: UInt64 { baseFiles.reduce(0) { $0 + $1.byteCount } }
     package var stateFolder: String? { nil }
 

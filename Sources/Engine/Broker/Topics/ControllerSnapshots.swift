@@ -151,7 +151,8 @@ package final class ControllerSnapshots: SnapshotStore {
 }
 
 /// The whole state is in memory, so its one file is mended like metadata.
-extension ControllerSnapshots: ScrubbedSnapshotStore {
+extension ControllerSnapshots {
+    package var duplicatesLog: Bool { false }
     package var stateBytes: UInt64 { 0 }
     package var stateFolder: String? { nil }
 

@@ -241,7 +241,7 @@ final class Repairs: HostPart {
         guard let snapshots = group.snapshots else { return }
         self[group.id].pauseRemovals(until: now + Self.longPause)
         let store = snapshots.source.store
-        let folders = [group.log.file.path] + [(store as? any ScrubbedSnapshotStore)?.stateFolder].compactMap(\.self)
+        let folders = [group.log.file.path] + [store.stateFolder].compactMap(\.self)
         snapshots.submit(SnapshotTask(group: group.id) { Self.removeCopies(of: folders, store.fileSystem) })
     }
 
@@ -286,7 +286,7 @@ extension Group {
 
     /// Whether the replica has entries, and its state and log take at least so many bytes.
     fileprivate func holdsFiles(of bytes: UInt64) -> Bool {
-        let state = (machine.snapshotStore as? any ScrubbedSnapshotStore)?.stateBytes ?? 0
+        let state = machine.snapshotStore?.stateBytes ?? 0
         return core.lastIndex > 0 && bytes <= log.file.extents.reduce(state) { $0 + $1.byteCount }
     }
 

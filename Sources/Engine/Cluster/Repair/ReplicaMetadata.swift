@@ -20,7 +20,7 @@ struct ReplicaMetadata: Sendable {
 
     /// Returns the files that were damaged. Term and vote are left to the log's next seal. Blocks.
     func mend() throws -> [String] {
-        var damaged = try (store as? any ScrubbedSnapshotStore)?.mendMetadata() ?? []
+        var damaged = try store.mendMetadata()
         damaged += try mendNodeFiles?() ?? []
         if try store.membershipFile.mend(from: members, log: log) { damaged.append(store.membershipFile.path) }
         if let path = try log.mendEmptySegment() { damaged.append(path) }

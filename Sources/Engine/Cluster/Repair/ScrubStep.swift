@@ -48,7 +48,7 @@ struct ScrubStep: Sendable {
     private mutating func readState(_ store: any SnapshotStore) {
         guard var position = state else { return }
         do throws(SnapshotFailure) {
-            let count = try (store as? any ScrubbedSnapshotStore)?.scrub(&position, bytesMax: Self.bytesMax)
+            let count = try store.scrub(&position, bytesMax: Self.bytesMax)
             (state, byteCount) = (count == nil ? nil : position, count ?? 0)
         } catch {
             verdict = error.isDamage ? .damagedState(error.description) : .unknown(error.description)

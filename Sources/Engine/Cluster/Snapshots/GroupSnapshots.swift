@@ -223,14 +223,14 @@ final class GroupSnapshots {
 
     /// The entries before this one go whatever the settings say, because this node or a follower needs disk space.
     private func boundForSpace(of group: Group) -> LogIndex {
-        guard needsDiskSpace, let store = source.store as? any SizedSnapshotStore else { return 0 }
+        guard needsDiskSpace, source.store.duplicatesLog else { return 0 }
         let reserve = context.diskBudget.reserveBytes
         let kept = min(source.settings.logRetainedBytes, reserve) / 8
         let bound = context.diskBudget.isTight ? log.file.index(leavingAtMost: kept) : 0
         // A full follower never gets to the deletions behind entries that it drops. Once they have made the state so
         // small that its reserve can take it, a snapshot frees its disk.
         let logBytes = log.file.extents.reduce(0) { $0 + $1.byteCount }
-        let (bytes, applied) = (store.snapshotBytes, group.applier.applied)
+        let (bytes, applied) = (source.store.stateBytes, group.applier.applied)
         let last = trimmer.record(applied: applied, bytes: max(bytes, logBytes))
         guard group.core.role == .leader, bytes < reserve / 3, last.bytesMax > 2 * bytes + kept / 8
         else { return min(bound, firstNeededByLive(of: group, within: reserve / 2)) }
@@ -248,7 +248,7 @@ final class GroupSnapshots {
         // A sleeping group would go on showing the log's old start.
         context.schedule.touch(group)
         source.counters.noteCompaction()
-        guard !context.lowMembers.isEmpty, source.store is any SizedSnapshotStore else { return }
+        guard !context.lowMembers.isEmpty, source.store.duplicatesLog else { return }
         // A full follower drops appends without an answer. Only a probe shows the core that it needs a snapshot now.
         for member in group.core.progress where context.lowMembers.contains(member.id) && member.match < dropped {
             group.step(.unreachable(member.id))

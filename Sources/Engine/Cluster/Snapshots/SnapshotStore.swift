@@ -45,6 +45,23 @@ package protocol SnapshotStore: AnyObject, Sendable {
     /// Replaces the state with the checked files in ``incomingFolder`` and restarts `log` after the snapshot.
     /// Durable on return; after a crash at any moment the node opens with either the old state and log or the new ones.
     func install(_ manifest: SnapshotManifest, log: SegmentedLog) throws(SnapshotFailure)
+
+    /// Whether the files hold a second copy of what the log says. The log then gives way when disk space is needed.
+    var duplicatesLog: Bool { get }
+    /// About the space that the files take. Any thread may read it; it does not block.
+    var stateBytes: UInt64 { get }
+    /// The folder of the files, unless it is the log's.
+    var stateFolder: String? { get }
+
+    /// Checks about `bytesMax` bytes from `position` on, as the device holds them, because the files are written once
+    /// and may lie unread for long. Blocks.
+    /// - Returns: the bytes read; nil if all files were read.
+    /// - Throws: if the bytes were not found whole. ``SnapshotFailure/isDamage`` says whether the files are the cause.
+    func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int?
+
+    /// Checks the small files that only a start reads, and rewrites the damaged ones from memory. Blocks.
+    /// - Returns: their paths.
+    func mendMetadata() throws -> [String]
 }
 
 extension SnapshotStore {
@@ -54,27 +71,6 @@ extension SnapshotStore {
     package var firstIndexKept: LogIndex? { nil }
     /// By default, leftover files may exist.
     package var mayHaveLeftovers: Bool { true }
-}
-
-/// Files that hold a second copy of what the log says. The log then gives way when disk space is needed.
-package protocol SizedSnapshotStore: SnapshotStore {
-    /// About the size of a snapshot. Any thread may read it; it does not block.
-    var snapshotBytes: UInt64 { get }
-}
-
-/// A state with files that are written once and may lie unread for long.
-package protocol ScrubbedSnapshotStore: SnapshotStore {
-    /// About the space that the files take. Any thread may read it; it does not block.
-    var stateBytes: UInt64 { get }
-    /// The folder of the files, unless it is the log's.
-    var stateFolder: String? { get }
-    /// Checks about `bytesMax` bytes from `position` on, as the device holds them. Blocks.
-    /// - Returns: the bytes read; nil if all files were read.
-    /// - Throws: if the bytes were not found whole. ``SnapshotFailure/isDamage`` says whether the files are the cause.
-    func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(SnapshotFailure) -> Int?
-    /// Checks the small files that only a start reads, and rewrites the damaged ones from memory. Blocks.
-    /// - Returns: their paths.
-    func mendMetadata() throws -> [String]
 }
 
 /// A checkpoint on disk.

@@ -6,22 +6,8 @@ import FileIO
 import Raft
 import SegmentedLog
 
-/// A node whose groups can be copied.
-package protocol BackupService: AnyObject, Sendable {
-    /// Starts a backup of a group that has a replica on this node. `completion` must not block.
-    func backup(_ group: GroupID, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void)
-}
-
-/// A node that can leave out the transactions that were committed after a backup's cut.
-package protocol CutBackupService: BackupService {
-    /// - Parameter cut: a partition's copy ends before the first commit that follows this cut; 0 for none.
-    func backup(
-        _ group: GroupID, before cut: UInt64,
-        completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void)
-}
-
-/// ``BackupService`` of a running node.
-package final class NodeBackup: BackupService, CutBackupService {
+/// Copies the groups of a running node.
+package final class NodeBackup: Sendable {
     private let inbox: HostInbox
     private let blocking: any BlockingExecutor
 
@@ -32,10 +18,10 @@ package final class NodeBackup: BackupService, CutBackupService {
     }
 
     /// Waits until this replica has applied all acknowledged writes, then starts a backup of it.
-    package func backup(_ id: GroupID, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void) {
-        backup(id, before: 0, completion: completion)
-    }
-
+    /// - Parameters:
+    ///   - id: a group that has a replica on this node.
+    ///   - cut: a partition's copy ends before the first commit that follows this cut; 0 for none.
+    ///   - completion: must not block.
     package func backup(
         _ id: GroupID, before cut: UInt64, completion: @escaping @Sendable (Result<GroupBackup, RequestError>) -> Void
     ) {

@@ -17,12 +17,12 @@ package struct BackupGRPCService: Strata_V1_Backup.SimpleServiceProtocol {
     /// wait as long for memory.
     static let beginMilliseconds: Int64 = 60_000
 
-    let backups: ServiceHandle<any CutBackupService>
+    let backups: ServiceHandle<NodeBackup>
     let transactions: ServiceHandle<ReplicatedGroups>
     /// Reads the files.
     private let reading = DispatchQueue(label: "strata-backup", qos: .utility)
 
-    package init(backups: ServiceHandle<any CutBackupService>, transactions: ServiceHandle<ReplicatedGroups>) {
+    package init(backups: ServiceHandle<NodeBackup>, transactions: ServiceHandle<ReplicatedGroups>) {
         self.transactions = transactions
         self.backups = backups
     }

@@ -32,13 +32,13 @@ package struct UserRoutes: Sendable {
     /// chunked body gets 413.
     static let bootstrapBodyBytesMax = 4096
 
-    private let admission: ServiceAdmission<ServiceHandle<any GuardedAccessService>>
+    private let admission: ServiceAdmission<ServiceHandle<any AccessService>>
     let authenticator: Authenticator
     /// Nil if authentication is off.
     let bootstrapToken: BootstrapToken?
 
     package init(
-        service: ServiceHandle<any GuardedAccessService>, authenticator: Authenticator, bootstrapToken: BootstrapToken?
+        service: ServiceHandle<any AccessService>, authenticator: Authenticator, bootstrapToken: BootstrapToken?
     ) {
         admission = ServiceAdmission(to: service)
         self.authenticator = authenticator
