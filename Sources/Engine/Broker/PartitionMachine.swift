@@ -7,7 +7,7 @@ import Records
 package import SegmentedLog
 
 /// The state machine of a partition's group.
-package final class PartitionMachine: StateMachine, FrameStamper {
+package final class PartitionMachine: StateMachine {
     private let partition: Partition
     private let files: PartitionSnapshots
     /// The entry before the log's first one when the node started.
@@ -46,12 +46,6 @@ package final class PartitionMachine: StateMachine, FrameStamper {
     // MARK: before a batch is proposed
 
     /// Writes the base offset and the leader epoch into a batch, and counts it as produced.
-    package func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: UInt64) {
-        let records = recordCount(of: payload)
-        // Unsafe: the buffer is used only during the call.
-        payload.withUnsafeMutableBytes { stamp(framed: $0, records: records, baseOffset: baseOffset, term: term) }
-    }
-
     package func stamp(framed payload: UnsafeMutableRawBufferPointer, records: UInt32, baseOffset: UInt64, term: UInt64)
     {
         RecordBatchView.stamp(

@@ -335,6 +335,8 @@ package final class KeyValueMachine: StateMachine {
     }
 }
 
-extension KeyValueMachine: ReservingMachine {
+extension KeyValueMachine {
+    package var takesReservations: Bool { true }
+
     package func reservation(in payload: [UInt8]) -> Reservation? { CommandList.reservation(in: payload) }
 }

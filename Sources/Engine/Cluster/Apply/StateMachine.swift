@@ -61,8 +61,9 @@ package enum Admission: Sendable {
 ///
 /// The host's thread may call these members at any time, even while a worker applies entries: ``validate(_:)``,
 /// ``grows(by:)``, ``admit(_:at:)``, ``withdraw(from:)``, ``join(_:)``, ``answerCount(of:)``,
-/// ``stamp(_:baseOffset:term:)``, ``recordCount(of:)``, ``needsBackpressure``, ``startOffset``, ``discard(before:)``,
-/// ``frameKind``, ``replay`` and ``snapshotStore``.
+/// ``stamp(_:baseOffset:term:)``, ``stamp(framed:records:baseOffset:term:)``, ``reservation(in:)``,
+/// ``recordCount(of:)``, ``needsBackpressure``, ``startOffset``, ``discard(before:)``, ``frameKind``, ``replay`` and
+/// ``snapshotStore``.
 package protocol StateMachine: AnyObject {
     /// The kind of frame that its commands travel in.
     var frameKind: FrameKind { get }
@@ -97,8 +98,19 @@ package protocol StateMachine: AnyObject {
     /// Returns the number of answers that a command takes up in a joined entry; 1 for an unreadable command.
     func answerCount(of payload: [UInt8]) -> UInt32
 
-    /// Writes position-dependent fields into a payload before it is framed (a record batch's base offset).
+    /// Writes the leader's fields, such as its time, into a command before it is framed. The command may grow.
+    /// A machine of record frames gets ``stamp(framed:records:baseOffset:term:)`` instead.
     func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: Term)
+
+    /// Writes a record batch's position into the batch in its frame, which saves a copy. The buffer is valid only
+    /// during the call.
+    func stamp(framed payload: UnsafeMutableRawBufferPointer, records: UInt32, baseOffset: UInt64, term: Term)
+
+    /// Whether commands can reserve the log. It never changes, and spares other machines a call for each command.
+    var takesReservations: Bool { get }
+
+    /// Returns the reservation that a command begins or ends. Such a command is a proposal of its own.
+    func reservation(in payload: [UInt8]) -> Reservation?
 
     /// Returns the number of records in the payload, each of which takes one offset; 0 for commands.
     func recordCount(of payload: [UInt8]) -> UInt32
@@ -208,6 +220,13 @@ extension StateMachine {
     package func answerCount(of payload: [UInt8]) -> UInt32 { 1 }
     /// By default, the payload stays unchanged.
     package func stamp(_ payload: inout [UInt8], baseOffset: UInt64, term: Term) {}
+    /// By default, the batch stays unchanged.
+    package func stamp(framed payload: UnsafeMutableRawBufferPointer, records: UInt32, baseOffset: UInt64, term: Term) {
+    }
+    /// By default, no command reserves the log.
+    package var takesReservations: Bool { false }
+    /// By default, no command reserves the log.
+    package func reservation(in payload: [UInt8]) -> Reservation? { nil }
     /// By default, commands hold no records.
     package func recordCount(of payload: [UInt8]) -> UInt32 { 0 }
     /// By default, the answers follow from the entry's result.
@@ -234,10 +253,4 @@ extension StateMachine {
     package var snapshotStore: (any SnapshotStore)? { nil }
     /// Does nothing by default.
     package func didInstallSnapshot(through index: LogIndex) {}
-}
-
-/// A state machine whose stamp keeps a command's size. It stamps the command in its frame, which saves a copy.
-package protocol FrameStamper: AnyObject {
-    /// Takes the place of ``StateMachine/stamp(_:baseOffset:term:)``. The buffer is valid only during the call.
-    func stamp(framed payload: UnsafeMutableRawBufferPointer, records: UInt32, baseOffset: UInt64, term: Term)
 }

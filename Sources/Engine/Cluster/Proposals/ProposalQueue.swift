@@ -90,7 +90,7 @@ struct ProposalQueue {
 
     /// Whether the proposals must wait for the end of a reservation. Once the proposal that ends it has arrived, that
     /// one goes first.
-    mutating func awaitsReservation(now: UInt64, of machine: (any ReservingMachine)?) -> Bool {
+    mutating func awaitsReservation(now: UInt64, of machine: (any StateMachine)?) -> Bool {
         guard let (number, until) = reserved, let machine else { return false }
         let end = drain { machine.reservation(in: $0.payload) == .end(number) }
         guard !end.isEmpty || until <= now else { return true }
@@ -101,7 +101,7 @@ struct ProposalQueue {
 
     /// Begins the first reservation that the drained proposals ask for, and returns whether there is one. It goes last,
     /// and the other reservations go back, so that no write waits for more than one.
-    mutating func beginReservation(in due: inout [Proposal], now: UInt64, of machine: (any ReservingMachine)?) -> Bool {
+    mutating func beginReservation(in due: inout [Proposal], now: UInt64, of machine: (any StateMachine)?) -> Bool {
         guard let machine else { return false }
         func number(_ payload: [UInt8]) -> UInt64? {
             if case .begin(let number)? = machine.reservation(in: payload) { number } else { nil }

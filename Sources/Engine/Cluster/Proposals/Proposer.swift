@@ -17,15 +17,15 @@ final class Proposer {
     private let log: LogPipeline
     private let context: HostContext
     private let machine: any StateMachine
-    /// The same machine, if it stamps a command without a copy.
-    private let frameStamper: (any FrameStamper)?
+    /// Whether the machine stamps a command in its frame, without a copy.
+    private let stampsInFrame: Bool
     /// The machine, if its commands can reserve the log.
-    private let reserving: (any ReservingMachine)?
+    private let reserving: (any StateMachine)?
 
     init(log: LogPipeline, machine: any StateMachine, context: HostContext) {
         (id, self.log, self.machine, self.context) = (log.group, log, machine, context)
-        frameStamper = machine as? any FrameStamper
-        reserving = machine as? any ReservingMachine
+        stampsInFrame = machine.frameKind == .records
+        reserving = machine.takesReservations ? machine : nil
     }
 
     // MARK: the queue
@@ -227,7 +227,7 @@ final class Proposer {
             let (index, next) = (first + UInt64(position), batch.proposals.count - 1)
             let kind = batch.entries[position].proposalCount == 0 ? .noop : batch.proposals[next].frameKind
             var payload = batch.takePayload(ofEntry: position, place: next)
-            if kind == nil, frameStamper == nil { machine.stamp(&payload, baseOffset: offset, term: term) }
+            if kind == nil, !stampsInFrame { machine.stamp(&payload, baseOffset: offset, term: term) }
             let records = kind == nil ? machine.recordCount(of: payload) : 0
             // Unsafe: both buffers are used only during the call.
             payload.withUnsafeBytes { payload in
@@ -235,7 +235,8 @@ final class Proposer {
                     kind: kind ?? machine.frameKind, index: index, term: term, baseOffset: offset,
                     recordCount: records, payload: payload
                 ) {
-                    if kind == nil { frameStamper?.stamp(framed: $0, records: records, baseOffset: offset, term: term) }
+                    guard kind == nil, stampsInFrame else { return }
+                    machine.stamp(framed: $0, records: records, baseOffset: offset, term: term)
                 }
             }
             var place = WritePlace(index: index, term: term, times: EntryTimes(proposed: context.now))

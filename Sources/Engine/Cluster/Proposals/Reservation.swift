@@ -10,9 +10,3 @@ package enum Reservation: Hashable, Sendable {
     /// The longest that a reservation lasts. If its end has not come by then, the leader proposes other writes again.
     static let nanosecondsMax: UInt64 = 250_000_000
 }
-
-/// A state machine whose commands can reserve the log. Such a command is a proposal of its own.
-package protocol ReservingMachine: AnyObject {
-    /// The host's thread may call it at any time.
-    func reservation(in payload: [UInt8]) -> Reservation?
-}

@@ -74,7 +74,6 @@ struct StoppedStore {
     /// Skips sequences, and returns the batch that skips revisions. Until a store keeps revisions, its sequences stand
     /// for them.
     private func jump(_ gaps: NumberGaps) throws -> WriteBatch {
-        guard let store = store as? any SequenceSkipping else { preconditionFailure("both engines can skip sequences") }
         var state = try KeyspaceState.read(from: store)
         let last = gaps.revision(after: max(store.lastSequence, state?.revision ?? 0))
         try store.skipSequences(through: last)

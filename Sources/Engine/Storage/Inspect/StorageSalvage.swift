@@ -190,7 +190,7 @@ public enum StorageSalvage {
             // A skip needs an entry, and a store with a log of its own writes none for an empty batch.
             if sequences.isEmpty, alone != nil, lastSequence > 0 { batch.deleteRow(key: [0] as [UInt8]) }
             // A store that has used up its sequences is salvaged in order to begin them again.
-            if lastSequence <= ReceivedStore.sequenceMax, let store = store as? any SequenceSkipping {
+            if lastSequence <= ReceivedStore.sequenceMax {
                 try store.skipSequences(through: lastSequence - min(lastSequence, UInt64(batch.count)))
             }
             try push()
