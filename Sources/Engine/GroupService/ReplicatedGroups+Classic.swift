@@ -42,7 +42,10 @@ extension ReplicatedGroups {
         }
     }
 
-    /// Joins or rejoins a group, and waits until its next generation begins.
+    /// Joins or rejoins a classic group. The service fills in the request's time.
+    ///
+    /// A join during a rebalance, or one that starts it, completes when the next generation begins. Any other join
+    /// completes with the current generation.
     package func join(
         _ join: ClassicJoin, completion: @escaping @Sendable (Result<ClassicJoined, RequestError>) -> Void
     ) {
@@ -128,7 +131,9 @@ extension ReplicatedGroups {
         }
     }
 
-    /// Keeps a member's session alive.
+    /// Keeps a classic member's session alive.
+    ///
+    /// `generation` comes from the join response. The error `rebalanceInProgress` (27) asks the member to rejoin.
     package func heartbeat(
         _ name: GroupMemberName, instanceID: String?, generation: Int32,
         completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
@@ -145,7 +150,7 @@ extension ReplicatedGroups {
         }
     }
 
-    /// Removes a member.
+    /// Removes a member from a classic group. The service fills in the request's time.
     package func leave(_ leave: ClassicLeave, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         order(leave.group, completion) { groups, leadership in
             let name = GroupMemberName(group: leave.group, member: leave.memberID)

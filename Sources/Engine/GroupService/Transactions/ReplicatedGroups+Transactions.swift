@@ -217,6 +217,9 @@ extension ReplicatedGroups {
             }
     }
 
+    /// Fails with `unavailable` while a coordinator on this node has no leader.
+    /// - Parameter isWanted: selects the ids, in memory and on disk. Nil lists all that are in memory, which include
+    ///   those with unfinished transactions. More than ``TransactionLimits/listedIDsMax`` on disk are refused.
     package func listTransactions(
         where isWanted: (@Sendable (TransactionDescription) -> Bool)?,
         completion: @escaping @Sendable (Result<TransactionListing, RequestError>) -> Void
