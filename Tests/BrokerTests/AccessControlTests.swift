@@ -154,7 +154,7 @@ private typealias Role = AccessControl.Role
             #expect(file[8] == 2)
             #expect(try ControllerSnapshot(encoded: file, from: "state").state == state)
         }
-        #expect(state.restored(on: member).access == state.access)
+        #expect(state.restored(on: member, version: 1).access == state.access)
     }
 
     private static func withScram(iterations: Int = 4096, salt: UInt8 = 0x55) -> PasswordHash {

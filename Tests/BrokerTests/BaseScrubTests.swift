@@ -32,7 +32,8 @@ import Testing
         let partition = Partition(
             topic: "events", number: 0, group: .firstPartition, log: log, base: base, counters: TopicCounters())
         files = PartitionSnapshots(
-            partition: partition, membershipFile: members, fileSystem: disk, blocking: DirectExecutor()
+            partition: partition, membershipFile: members, fileSystem: disk, allows: { _ in true },
+            blocking: DirectExecutor()
         ) { _ in }
     }
 

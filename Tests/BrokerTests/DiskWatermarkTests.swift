@@ -28,7 +28,7 @@ import Testing
     }
 
     private let worker = Worker()
-    private let inbox = HostInbox {}
+    private let inbox = HostInbox(wake: {}, takeTurn: {})
     private var keysAreRefused: Bool { inbox.isDiskLow.load(ordering: .relaxed) }
     private let fileSystem = SimulatedFileSystem(seed: 1)
 
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test func writersAreRefusedHardlyLongerThanThereIsNoRoom() throws {
-        let watermark = DiskWatermark(directory: "", fileSystem: fileSystem, blocking: worker, inbox: inbox)
+        let watermark = DiskWatermark(directory: "", fileSystem: fileSystem, blocking: worker, inbox: inbox) { 0 }
         var now: UInt64 = 0
         fileSystem.capacityBytes = 1 << 30
         try fileSystem.open("records", .create).write(bytes: [UInt8](repeating: 1, count: 1000), at: 0)
@@ -63,7 +63,7 @@ import Testing
 
     /// The reserve fills in 200 ms, which is less than the polling interval of an empty disk.
     @Test func aDiskThatFillsFastIsLookedAtMoreOften() throws {
-        let watermark = DiskWatermark(directory: "", fileSystem: fileSystem, blocking: worker, inbox: inbox)
+        let watermark = DiskWatermark(directory: "", fileSystem: fileSystem, blocking: worker, inbox: inbox) { 0 }
         let (capacity, perStep) = (10_000_000, 25_000)
         fileSystem.capacityBytes = capacity
         let file = try fileSystem.open("records", .create)
@@ -90,7 +90,7 @@ import Testing
     }
 
     @Test func aDiskThatDoesNotAnswerIsAskedOnce() {
-        let watermark = DiskWatermark(directory: "", fileSystem: fileSystem, blocking: worker, inbox: inbox)
+        let watermark = DiskWatermark(directory: "", fileSystem: fileSystem, blocking: worker, inbox: inbox) { 0 }
         for second in 1...100 as ClosedRange<UInt64> { watermark.poll(now: second * 1_000 * Self.millisecond) }
         #expect(worker.count == 1)
         worker.work()

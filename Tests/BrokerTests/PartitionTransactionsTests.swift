@@ -30,7 +30,7 @@ import Testing
             partition = Partition(topic: "events", number: 0, group: .firstPartition, log: log)
             files = PartitionSnapshots(
                 partition: partition, membershipFile: MembershipFile(path: "data/members", fileSystem: fileSystem),
-                fileSystem: fileSystem, blocking: DirectExecutor()
+                fileSystem: fileSystem, allows: { _ in true }, blocking: DirectExecutor()
             ) { Issue.record("the log is whole: \($0)") }
             machine = PartitionMachine(partition: partition, files: files)
             if let last = try log.header(at: log.lastIndex) { machine.advance(to: last) }

@@ -45,7 +45,7 @@ import Testing
         let partition = Partition(topic: "events", number: 0, group: GroupID(rawValue: 9), log: log)
         let files = PartitionSnapshots(
             partition: partition, membershipFile: MembershipFile(path: "members", fileSystem: fileSystem),
-            fileSystem: fileSystem, blocking: Inline(), damaged: { _ in })
+            fileSystem: fileSystem, allows: { _ in true }, blocking: Inline(), damaged: { _ in })
         return (partition, PartitionMachine(partition: partition, files: files, trims: try RecordedTrim.all(in: log)))
     }
 
@@ -57,8 +57,11 @@ import Testing
         #expect(partition.logStartOffset == 0, "it is not committed yet")
         machine.advance(to: try #require(try log.header(at: 11)))
         #expect(partition.logStartOffset == 6)
-        #expect(throws: RequestError.self) { try partition.read(from: 5, maxBytes: 100) }
-        #expect(try partition.read(from: 6, maxBytes: 1 << 20).nextOffset == 10)
+        #expect(throws: RequestError.self) {
+            try partition.read(from: 5, maxBytes: 100, isolation: .committed, damaged: { _ in })
+        }
+        #expect(
+            try partition.read(from: 6, maxBytes: 1 << 20, isolation: .committed, damaged: { _ in }).nextOffset == 10)
     }
 
     /// As in Docs/Formats/segmented-log.md.
@@ -96,7 +99,7 @@ import Testing
         let partition = Partition(topic: "events", number: 0, group: GroupID(rawValue: 9), log: log)
         let files = PartitionSnapshots(
             partition: partition, membershipFile: MembershipFile(path: "members", fileSystem: fileSystem),
-            fileSystem: fileSystem, blocking: Inline(), damaged: { _ in })
+            fileSystem: fileSystem, allows: { _ in true }, blocking: Inline(), damaged: { _ in })
         let machine = PartitionMachine(partition: partition, files: files)
         for (position, header) in frames.headers.enumerated() {
             let entry = CommittedEntry(header: header, payload: frames.payload(position))

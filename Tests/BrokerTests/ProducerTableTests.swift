@@ -215,3 +215,10 @@ import Testing
         }
     }
 }
+
+extension ProducerTable {
+    /// Adds a batch that belongs to no transaction.
+    fileprivate mutating func note(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
+        note(producer, as: .plain, count: count, at: baseOffset)
+    }
+}

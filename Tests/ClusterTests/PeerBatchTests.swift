@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test func aTurnTakesInABoundedPartInOrder() {
-        let inbox = HostInbox {}
+        let inbox = HostInbox(wake: {}, takeTurn: {})
         let half = HostInbox.turnBytesMax / 2
         for number in 0..<5 {
             inbox.post(
@@ -78,7 +78,7 @@ import Testing
     }
 
     @Test func aClosedInboxRefundsTheProposalsThatItRefuses() {
-        let inbox = HostInbox {}
+        let inbox = HostInbox(wake: {}, takeTurn: {})
         let (queued, late) = (Answer<UInt64>(), Answer<UInt64>())
         inbox.deliver([.propose(.keyValue, Proposal(payload: [1], completion: queued.completion))])
         let charged = inbox.counters.clientBytes.load(ordering: .relaxed)

@@ -30,7 +30,10 @@ import Testing
         follower.inbox.post(Self.append(2, from: leader, to: own), lane: .bulk)
         follower.poll()
         var receipts = [try #require(follower.submitted.last).perform()]
-        let answers = StorageReceipt.drainAnswers(of: &receipts)
+        // The log writer sends the answers itself.
+        var (batches, answers) = (AnswerBatches(), [(peer: NodeID, batch: PeerBatch)]())
+        for answer in exchange(&receipts[0].answers, with: []) { batches.add(answer, for: &receipts[0]) }
+        batches.drain { answers.append(($1, $0)) }
         #expect(answers.map(\.peer) == [leader.id])
         let messages = answers.flatMap { PeerCodec.decode($0.batch.joined) ?? [] }
         guard case .raft(.keyValue, let answer, _)? = messages.first, messages.count == 1 else {

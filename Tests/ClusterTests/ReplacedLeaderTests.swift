@@ -39,7 +39,7 @@ import Testing
         let members = (1...3).map { Member(name: "node\($0)", incarnation: "\($0)", address: "host:\($0)") }
         let fileSystem = SimulatedFileSystem(seed: 1)
         try fileSystem.createDirectory("data")
-        let inbox = HostInbox {}
+        let inbox = HostInbox(wake: {}, takeTurn: {})
         let environment = Environment()
         environment.inbox = inbox
         let host = ClusterHost(

@@ -34,7 +34,7 @@ private final class NoTopics: TopicDirectory {
         let coordinator = try Coordinator(number: 3, group: GroupID(rawValue: 20), store: store) { 0 }
         let statuses = StatusTable()
         let groups = ReplicatedGroups(
-            inbox: HostInbox {}, statuses: statuses, directory: NoTopics(), participants: nil,
+            inbox: HostInbox(wake: {}, takeTurn: {}), statuses: statuses, directory: NoTopics(), participants: nil,
             blocking: InlineExecutor(), clock: { 0 })
         groups.insert(coordinator)
         defer { groups.close() }

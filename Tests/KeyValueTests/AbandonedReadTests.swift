@@ -28,7 +28,8 @@ private final class Outcome: Sendable {
         try replica.run((0..<1100).map { .putting("many/\($0)", "v") } + [.putting("few/1", "v")])
         try replica.run((0..<3).map { .putting("large/\($0)", String(repeating: "v", count: 100_000)) })
         let service = ReplicatedKeyValue(
-            inbox: HostInbox(wake: {}), store: replica.store, status: replica.machine.status, watches: nil,
+            inbox: HostInbox(wake: {}, takeTurn: {}), store: replica.store, status: replica.machine.status,
+            watches: nil,
             blocking: Inline(), scanning: scans, wallClock: AgreedClock(of: nil, wall: { 1_000_000 }))
         let outcomes = ["many", "many", "large", "few"].map { prefix in
             let outcome = Outcome()
@@ -53,7 +54,8 @@ private final class Outcome: Sendable {
             try replica.run((0..<100).map { .put(KeyPut(key: Array("k\(group)/\($0)".utf8), value: [1])) })
         }
         let service = ReplicatedKeyValue(
-            inbox: HostInbox(wake: {}), store: replica.store, status: replica.machine.status, watches: nil,
+            inbox: HostInbox(wake: {}, takeTurn: {}), store: replica.store, status: replica.machine.status,
+            watches: nil,
             blocking: Inline(), scanning: Inline(), wallClock: AgreedClock(of: nil, wall: { 1_000_000 }))
         func read(_ range: KeyRange, abandonedAt check: Int) -> String {
             var query = RangeQuery(range)

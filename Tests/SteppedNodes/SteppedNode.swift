@@ -35,7 +35,7 @@ package final class SteppedNode: HostEnvironment {
         let nanoseconds = Atomic<UInt64>(1_000_000_000)
     }
 
-    package let inbox = HostInbox {}
+    package let inbox = HostInbox(wake: {}, takeTurn: {})
     package let scans = HeldTasks()
     package var holdsScans = false
     package var pollsKeeper = true

@@ -5,19 +5,13 @@ import Records
 package import SegmentedLog
 
 extension Partition {
-    /// Reads committed batches from `offset` on. Blocks on the disk.
+    /// Reads committed batches from `offset` on, dense and without markers. The result's high watermark is the reader's
+    /// end. Blocks on the disk.
     ///
     /// Compaction and transactions leave gaps between the batches, and a read may find nothing but a gap.
     /// Calls `damaged` if the read finds log damage.
     /// - Throws: `offsetOutOfRange`, or `storage` if the log can't be read.
     package func read(
-        from offset: UInt64, maxBytes: Int, damaged: (SegmentedLogError) -> Void = { _ in }
-    ) throws(RequestError) -> FetchedBatches {
-        try read(from: offset, maxBytes: maxBytes, isolation: .committed, damaged: damaged)
-    }
-
-    /// Reads dense batches without markers. The result's high watermark is the reader's end.
-    func read(
         from offset: UInt64, maxBytes: Int, isolation: Isolation, damaged: (SegmentedLogError) -> Void
     ) throws(RequestError) -> FetchedBatches {
         let manner = ReadManner(maxBytes: maxBytes, mayExceed: true, isolation: isolation, keepsHoles: false)

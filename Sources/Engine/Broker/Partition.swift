@@ -74,14 +74,9 @@ package final class Partition: Sendable {
     package static let waitersMax = 4096
 
     /// Creates a partition over an open log. Get `counters` from ``TopicTable/counters(of:)``.
-    package convenience init(
-        topic: String, number: UInt32, group: GroupID, log: SegmentedLog, counters: TopicCounters = TopicCounters()
-    ) {
-        self.init(topic: topic, number: number, group: group, log: log, base: nil, counters: counters)
-    }
-
     package init(
-        topic: String, number: UInt32, group: GroupID, log: SegmentedLog, base: PartitionBase?, counters: TopicCounters
+        topic: String, number: UInt32, group: GroupID, log: SegmentedLog, base: PartitionBase? = nil,
+        counters: TopicCounters = TopicCounters()
     ) {
         self.base = base
         self.counters = counters

@@ -26,15 +26,9 @@ package final class ReplicatedKeyValue: KeyValueService {
     package let watches: WatchHub?
     package let census: KeyCensus?
 
-    /// Creates the service. `store` is nil if the group's files could not be opened on this node.
-    package convenience init(inbox: HostInbox, store: (any KeyValueStore)?, blocking: any BlockingExecutor) {
-        self.init(
-            inbox: inbox, store: store, status: nil, watches: nil, blocking: blocking, scanning: blocking,
-            wallClock: AgreedClock(of: inbox))
-    }
-
     /// Creates the service of a node, which also serves keys with revisions.
     /// - Parameters:
+    ///   - store: nil if the group's files could not be opened on this node.
     ///   - status: that of the store's state machine.
     ///   - scanning: runs reads that walk many keys, so that they don't delay those on `blocking`.
     package init(

@@ -38,22 +38,11 @@ package enum GroupRepair {
         package internal(set) var votesAgain: Bool = false
     }
 
-    /// Rebuilds a replica from all that is readable in its log and its store. If it was being rebuilt, that includes
-    /// the folders that were set aside.
-    ///
-    /// A missing hard state is derived from the log, which is safe only for a group's sole voter. Revisions and other
-    /// counters jump ahead, by this machine's clock.
+    /// Does what `storage repair --accept-loss` does: repairs a replica that has no peers, or lets one that is being
+    /// rebuilt take part in elections again.
     ///
     /// `name` is the replica's name from the node's error message. `engine` selects the key-value store's engine; nil
     /// takes the one whose folder exists.
-    package static func acceptLoss(
-        of name: String, in directory: String, engine: StorageEngineKind? = nil, fileSystem: any FileSystem
-    ) throws(NodeError) -> Report {
-        try repairing { try acceptLoss(ofOnly: name, in: directory, engine: engine, cluster: nil, fileSystem) }
-    }
-
-    /// Does what `storage repair --accept-loss` does: repairs a replica that has no peers, or lets one that is being
-    /// rebuilt take part in elections again.
     /// - Parameter stored: the node and its cluster, as the node has stored them; nil if it belongs to none.
     /// - Throws: ``NodeError/inconsistent(_:)`` for any other replica.
     package static func acceptLoss(
@@ -77,7 +66,11 @@ package enum GroupRepair {
         }
     }
 
-    /// Repairs a replica that has no peers.
+    /// Rebuilds a replica that has no peers from all that is readable in its log and its store. If it was being
+    /// rebuilt, that includes the folders that were set aside.
+    ///
+    /// A missing hard state is derived from the log, which is safe only for a group's sole voter. Revisions and other
+    /// counters jump ahead, by this machine's clock.
     /// - Parameters:
     ///   - cluster: as the node has stored it, if the node is its only voter.
     ///   - members: of a partition that is on one node of a larger cluster.

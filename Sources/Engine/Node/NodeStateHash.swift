@@ -54,16 +54,6 @@ package protocol StateHashService: AnyObject, Sendable {
         completion: @escaping @Sendable (Result<GroupStateHash, RequestError>) -> Void)
 }
 
-extension StateHashService {
-    /// Hashes a group's replicated state, without a way to cancel.
-    package func stateHash(
-        group: GroupID, index: UInt64?, from: UInt64?,
-        completion: @escaping @Sendable (Result<GroupStateHash, RequestError>) -> Void
-    ) {
-        stateHash(group: group, index: index, from: from, unless: { false }, completion: completion)
-    }
-}
-
 /// The ``StateHashService`` of a running node.
 ///
 /// Hashes run one at a time on their own executor, apart from other requests. A few may wait; further ones are refused.

@@ -249,16 +249,12 @@ extension RecordBatchView {
 
     /// Validates a produced batch before it is stored: framing, checksum, attributes, records, and the number of
     /// records and headers.
+    /// - Parameter needsKeys: also rejects a record without a key.
     /// - Returns: the batch to store. If the header's max timestamp is not that of the records, it is a corrected copy.
     /// - Throws: ``RecordsError/Code/malformed`` or ``RecordsError/Code/checksum`` if bytes were lost or changed in
     ///   transit; another code if the content is invalid or not allowed.
     /// - Complexity: O(bytes), one pass of CRC-32C and one over the records.
-    package static func admitting(_ bytes: [UInt8]) throws(RecordsError) -> RecordBatchView {
-        try admitting(bytes, needsKeys: false)
-    }
-
-    /// Like `admitting(_:)`. With `needsKeys`, it also rejects a record without a key.
-    package static func admitting(_ bytes: [UInt8], needsKeys: Bool) throws(RecordsError) -> RecordBatchView {
+    package static func admitting(_ bytes: [UInt8], needsKeys: Bool = false) throws(RecordsError) -> RecordBatchView {
         let view = try RecordBatchView(validating: bytes)
         try view.checkAttributes()
         var limits = ElementLimits.admission

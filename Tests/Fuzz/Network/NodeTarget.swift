@@ -42,7 +42,7 @@ private final class Later: BlockingExecutor {
 }
 
 private final class FuzzNode: HostEnvironment {
-    private let inbox = HostInbox {}
+    private let inbox = HostInbox(wake: {}, takeTurn: {})
     private let executor = Later()
     private var node: Node?
     private var now: UInt64 = 1_000_000_000

@@ -56,7 +56,7 @@ private func admit(_ mutator: inout Mutator) throws {
     }
     if mutator.chance(1, in: 4) { mutator.reshape(&stream, donor: stream) }
 
-    let inbox = HostInbox {}
+    let inbox = HostInbox(wake: {}, takeTurn: {})
     let loop = EmbeddedEventLoop()
     let channel = EmbeddedChannel(loop: loop)
     var logger = Logger(label: "fuzz") { _ in SwiftLogNoOpLogHandler() }

@@ -23,7 +23,7 @@ import X509
     private let members = ["a", "b", "c"].map { Member(name: $0, incarnation: $0, address: "\($0):1") }
     private let authorityKey = Certificate.PrivateKey(P256.Signing.PrivateKey())
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
-    private let inbox = HostInbox {}
+    private let inbox = HostInbox(wake: {}, takeTurn: {})
 
     private func directory(of member: Member, certifiedAs name: String) throws -> PeerDirectory {
         let folder = try TemporaryFolder()

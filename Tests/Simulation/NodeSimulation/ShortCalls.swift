@@ -1,6 +1,9 @@
 // Short forms of a node's calls, for the many tests that leave most arguments at their usual values.
 package import Broker
 package import Cluster
+package import FileIO
+package import Storage
+package import StrataNode
 
 extension ReplicatedBroker {
     /// Creates a topic with the default replication factor and settings.
@@ -45,5 +48,31 @@ extension ReplicatedBroker {
         completion: @escaping @Sendable (Result<PartitionOffsets, RequestError>) -> Void
     ) {
         offsets(topic: topic, partition: partition, from: .leader, completion: completion)
+    }
+}
+
+extension Partition {
+    /// Reads the records before the first open transaction. Blocks on the disk.
+    package func read(from offset: UInt64, maxBytes: Int) throws(RequestError) -> FetchedBatches {
+        try read(from: offset, maxBytes: maxBytes, isolation: .committed) { _ in }
+    }
+}
+
+extension StateHashService {
+    /// Hashes a group's replicated state, without a way to cancel.
+    package func stateHash(
+        group: GroupID, index: UInt64?, from: UInt64?,
+        completion: @escaping @Sendable (Result<GroupStateHash, RequestError>) -> Void
+    ) {
+        stateHash(group: group, index: index, from: from, unless: { false }, completion: completion)
+    }
+}
+
+extension GroupRepair {
+    /// Repairs a replica as if its node belonged to no cluster.
+    package static func acceptLoss(
+        of name: String, in directory: String, engine: StorageEngineKind? = nil, fileSystem: any FileSystem
+    ) throws(NodeError) -> Report {
+        try acceptLoss(of: name, on: nil, in: directory, engine: engine, fileSystem: fileSystem)
     }
 }

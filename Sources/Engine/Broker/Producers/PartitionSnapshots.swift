@@ -35,15 +35,6 @@ package final class PartitionSnapshots: SnapshotStore {
     /// Creates the snapshot store of a partition.
     ///
     /// Background loads and saves run on `blocking`. `damaged` is called when a load finds log damage.
-    package convenience init(
-        partition: Partition, membershipFile: MembershipFile, fileSystem: any FileSystem,
-        blocking: any BlockingExecutor, damaged: @escaping @Sendable (SegmentedLogError) -> Void
-    ) {
-        self.init(
-            partition: partition, membershipFile: membershipFile, fileSystem: fileSystem, allows: { _ in true },
-            blocking: blocking, damaged: damaged)
-    }
-
     /// - Parameter allows: whether the cluster has reached a feature level.
     package init(
         partition: Partition, membershipFile: MembershipFile, fileSystem: any FileSystem,

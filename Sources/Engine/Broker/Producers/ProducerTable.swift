@@ -73,10 +73,6 @@ package struct ProducerTable: Sendable {
     /// Adds a committed batch of `count` records. Call it in log order.
     ///
     /// A batch that the table already covers is ignored, so a replay may start too early.
-    package mutating func note(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
-        note(producer, as: .plain, count: count, at: baseOffset)
-    }
-
     mutating func note(_ producer: RecordBatch.Producer, as role: BatchRole, count: UInt32, at baseOffset: UInt64) {
         guard baseOffset >= endOffset else { return }
         endOffset = baseOffset + UInt64(count)

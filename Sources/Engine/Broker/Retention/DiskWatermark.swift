@@ -34,12 +34,6 @@ package final class DiskWatermark: Sendable {
     /// Creates a monitor for the disk of the data folder `directory`.
     ///
     /// While the disk is nearly full, the groups of `inbox` refuse commands that add data.
-    package convenience init(
-        directory: String, fileSystem: any FileSystem, blocking: any BlockingExecutor, inbox: HostInbox? = nil
-    ) {
-        self.init(directory: directory, fileSystem: fileSystem, blocking: blocking, inbox: inbox) { 0 }
-    }
-
     /// - Parameter unwrittenBytes: what the node's stores hold only in memory. It counts as used.
     package init(
         directory: String, fileSystem: any FileSystem, blocking: any BlockingExecutor, inbox: HostInbox?,

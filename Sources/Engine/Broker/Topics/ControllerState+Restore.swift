@@ -6,8 +6,6 @@ import Raft
 extension ControllerState {
     /// The same topics, settings and users in a cluster whose only member is `member`. Replicas come back as members
     /// are added, for every topic keeps its replication factor.
-    package func restored(on member: Member) -> ControllerState { restored(on: member, version: membership.version) }
-
     /// - Parameter version: the least version of the members of the cluster and of each partition.
     package func restored(on member: Member, version: UInt64) -> ControllerState {
         let membership = ClusterMembership(version: version, members: [ClusterMember(member)], removed: [])

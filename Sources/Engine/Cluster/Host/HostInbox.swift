@@ -199,13 +199,9 @@ package final class HostInbox: Sendable {
     /// - Parameters:
     ///   - diagnostics: receives the node's diagnostics.
     ///   - wake: wakes the host's thread; called from any thread, at most once between two turns.
-    package convenience init(diagnostics: Diagnostics = Diagnostics(), wake: @escaping @Sendable () -> Void) {
-        self.init(diagnostics: diagnostics, wake: wake, takeTurn: wake)
-    }
-
-    /// - Parameter takeTurn: called in place of `wake` on a thread that may run the host's turn.
+    ///   - takeTurn: called in place of `wake` on a thread that may run the host's turn.
     package init(
-        diagnostics: Diagnostics, timer: (any WriteTimer)? = nil, writes: (any WriteWait)? = nil,
+        diagnostics: Diagnostics = Diagnostics(), timer: (any WriteTimer)? = nil, writes: (any WriteWait)? = nil,
         memory: MemoryBudget = .unlimited, wake: @escaping @Sendable () -> Void,
         takeTurn: @escaping @Sendable () -> Void
     ) {

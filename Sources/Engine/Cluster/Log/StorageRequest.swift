@@ -209,7 +209,7 @@ package struct StorageReceipt: Sendable {
     /// When the write ended, on the host's clock; nil if the log writer does not tell. The host may learn of it much
     /// later, because not every receipt wakes it.
     package var writtenAt: UInt64?
-    /// The messages that waited for the requests. The host sends them unless `drainAnswers(of:)` removed them.
+    /// The messages that waited for the requests. The host sends them unless the log writer has done so.
     var answers: [Message] = []
     /// Bytes that the log writer sent to each peer on the host's behalf.
     var bytesSent: Few<(peer: NodeID, count: Int)> = .empty
@@ -217,19 +217,6 @@ package struct StorageReceipt: Sendable {
 
     /// Whether the receipt must wake a sleeping host.
     var isExpected: Bool { expectation?.isUrgent.load(ordering: .relaxed) ?? true }
-
-    /// Removes the messages that waited for these writes and encodes them by peer.
-    ///
-    /// The log writer sends them at once on the control lane, which saves a trip through the host.
-    package static func drainAnswers(of receipts: inout [StorageReceipt]) -> [(peer: NodeID, batch: PeerBatch)] {
-        var answers = AnswerBatches()
-        for place in receipts.indices {
-            for answer in exchange(&receipts[place].answers, with: []) { answers.add(answer, for: &receipts[place]) }
-        }
-        var batches: [(peer: NodeID, batch: PeerBatch)] = []
-        answers.drain { batches.append(($1, $0)) }
-        return batches
-    }
 
     /// The receipt for requests that have succeeded, without their answers.
     init(group: GroupID, sequence: UInt64, expectation: ReceiptExpectation?) {

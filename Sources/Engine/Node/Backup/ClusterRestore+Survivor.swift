@@ -18,19 +18,10 @@ extension ClusterRestore {
     ///   - member: the surviving node.
     ///   - founders: the members that the controller's log begins with.
     ///   - clusterID: the new cluster's id, which must differ from the old one.
+    ///   - unixMilliseconds: the time of the takeover, which decides where the counters go on.
     ///   - fileSystem: holds the data folder.
+    ///   - report: gets the lines about each replica's repair, as soon as that is done.
     /// - Returns: the new membership, and the partitions that had no replica on this node.
-    package static func takeOver(
-        _ directory: String, member: Member, founders: [Member], clusterID: String, fileSystem: any FileSystem
-    ) throws -> (membership: ClusterMembership, lost: [String]) {
-        let outcome = try takeOver(
-            directory, member: member, founders: founders, clusterID: clusterID,
-            unixMilliseconds: WallClock.unixMilliseconds(), fileSystem: fileSystem)
-        return (outcome.membership, outcome.lost)
-    }
-
-    /// Takes a folder over at a given time, which decides where the counters go on.
-    /// - Parameter report: gets the lines about each replica's repair, as soon as that is done.
     package static func takeOver(
         _ directory: String, member: Member, founders: [Member], clusterID: String, unixMilliseconds: Int64,
         fileSystem: any FileSystem, report: (String) -> Void = { _ in }
