@@ -50,8 +50,7 @@ extension SecurityFlags {
         return options
     }
 
-    /// The first line of a file, which may be a pipe. A byte order mark is dropped and UTF-16 becomes UTF-8. Bytes in
-    /// any other encoding stay.
+    /// The first line of a file, which may be a pipe, as `TextFile` decodes it.
     package static func secret(in file: String) throws(ClientError) -> [UInt8] {
         let line: [UInt8]
         do throws(InputError) {

@@ -63,7 +63,7 @@ package struct ProduceCommand: AsyncParsableCommand {
     var acks: AcksArgument = .quorum
 
     @Flag(
-        help: "Send lines byte for byte: keep a byte order mark and a final carriage return, and don't convert UTF-16.")
+        help: "Send lines byte for byte: accept binary data, and keep a byte order mark and a final carriage return.")
     var raw: Bool = false
 
     @Flag(help: "Don't print the partitions and offsets.")

@@ -24,34 +24,34 @@ package actor StandardInput {
     private let descriptor: Int32
     private let name: String
     private let queue = DispatchQueue(label: "standard input")
-    /// Nil if the bytes stay as they are.
-    private var text: TextStream?
+    private let isRaw: Bool
     private var partial: [UInt8] = []
+    private var isAtStart = true
     private var isAtEnd = false
 
     /// - Parameters:
     ///   - name: identifies the input in error messages.
-    ///   - isRaw: keeps a byte order mark, UTF-16, and the carriage return before a line feed.
+    ///   - isRaw: accepts any bytes, and keeps a byte order mark and the carriage return before a line feed.
     package init(descriptor: Int32 = STDIN_FILENO, name: String = "standard input", isRaw: Bool = false) {
         self.descriptor = descriptor
         self.name = name
-        text = isRaw ? nil : TextStream()
+        self.isRaw = isRaw
     }
 
     /// The lines that one read completes, without their line ends: many from a file, one from a keyboard; nil at the
     /// end.
-    /// - Throws: `CommandError` when a line is too long, the text is malformed, or reading fails.
+    /// - Throws: `CommandError` when a line is too long, the text is UTF-16, or reading fails.
     package func nextLines() async throws -> [[UInt8]]? {
         while !isAtEnd {
             let received = try await read()
             isAtEnd = received.isEmpty
-            var lines = split(try decode(received))
+            var lines = split(try withoutMark(received))
             if isAtEnd, !partial.isEmpty {
                 lines.append(partial)
                 partial = []
             }
             // An unfinished line may have the carriage return of its line end already.
-            let slack = text != nil && partial.last == UInt8(ascii: "\r") ? 1 : 0
+            let slack = !isRaw && partial.last == UInt8(ascii: "\r") ? 1 : 0
             guard partial.count - slack <= Self.lineBytesMax, lines.allSatisfy({ $0.count <= Self.lineBytesMax })
             else {
                 throw CommandError.failed(
@@ -73,13 +73,12 @@ package actor StandardInput {
         return nil
     }
 
-    /// Converts the next bytes to UTF-8. No bytes mean the end of the input.
-    private func decode(_ bytes: [UInt8]) throws -> [UInt8] {
-        guard var stream = text else { return bytes }
-        defer { text = stream }
+    /// Removes the byte order mark from the first bytes of the input.
+    private func withoutMark(_ bytes: [UInt8]) throws -> [UInt8] {
+        guard isAtStart, !isRaw else { return bytes }
+        isAtStart = false
         do {
-            if bytes.isEmpty { return try stream.finish() }
-            return try stream.append(bytes)
+            return Array(bytes.dropFirst(try TextFile.markBytes(in: bytes.span)))
         } catch {
             throw CommandError.failed("\(name): \(error); --raw sends the bytes as they are")
         }
@@ -91,7 +90,7 @@ package actor StandardInput {
         for chunk in bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false) {
             // Every part but the first follows a line feed.
             if chunk.startIndex != bytes.startIndex {
-                if text != nil, partial.last == UInt8(ascii: "\r") { partial.removeLast() }
+                if !isRaw, partial.last == UInt8(ascii: "\r") { partial.removeLast() }
                 lines.append(partial)
                 partial = []
             }

@@ -138,16 +138,11 @@ extension SettingValues {
         guard bytes.count <= fileBytesMax else {
             throw .configuration("\(source) has more than \(fileBytesMax) bytes; is it the right one?")
         }
-        let decoded: [UInt8]
         do throws(InputError) {
-            decoded = try TextFile.decode(bytes)
+            return try TextFile.string(TextFile.decode(bytes))
         } catch {
             throw .configuration("\(source) can't be read: \(error)")
         }
-        guard let text = String(validating: decoded, as: UTF8.self) else {
-            throw .configuration("\(source) is not UTF-8; convert it")
-        }
-        return text
     }
 
     /// Returns the document, and the lines of its keys if they are known.

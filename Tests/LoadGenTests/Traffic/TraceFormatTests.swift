@@ -56,7 +56,11 @@ struct TraceFile {
     ])
     func aCSVMeansTheSameHoweverItIsSaved(text: String) throws {
         #expect(try TraceFile(text).operations() == Self.plain)
-        #expect(try TraceFile(String(text.trimmingPrefix("\u{feff}")), encoding: .utf16).operations() == Self.plain)
+    }
+
+    @Test(arguments: [String.Encoding.utf16, .utf16LittleEndian]) func utf16IsRefused(encoding: String.Encoding) {
+        let error = #expect(throws: LoadGenError.self) { try TraceFile("0,get,a\n", encoding: encoding).operations() }
+        #expect(error?.description.contains("the text is UTF-16") == true)
     }
 
     @Test func monitorLinesBecomeOperationsOnSingleKeys() throws {

@@ -25,10 +25,11 @@ import Testing
 
     @Test(arguments: ["a:1\nb:é\n", "a:1\r\nb:é\r\n", "\u{feff}a:1\nb:é", "\u{feff}a:1\r\nb:é"])
     func savedTextGivesTheSameLines(_ text: String) async throws {
-        let expected = [Array("a:1".utf8), Array("b:é".utf8)]
-        let little: [UInt8] = text.utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
-        let big: [UInt8] = text.utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 255)] }
-        for bytes in [Array(text.utf8), little, big] { #expect(try await lines(bytes) == expected) }
+        #expect(try await lines(Array(text.utf8)) == [Array("a:1".utf8), Array("b:é".utf8)])
+        for saved in [SavedText.littleEndian, .bigEndian] {
+            let error = await #expect(throws: CommandError.self) { try await lines(saved.bytes(text)) }
+            #expect(error?.description.contains("the text is UTF-16") == true)
+        }
     }
 
     @Test func rawLinesKeepTheirBytes() async throws {

@@ -10,7 +10,7 @@ import Testing
         var caFile, certFile, keyFile, user, passwordFile, tokenFile: String?
     }
 
-    @Test(arguments: SavedText.allCases) func everyEncodingIsRead(saved: SavedText) throws {
+    @Test(arguments: SavedText.readable) func everyEncodingIsRead(saved: SavedText) throws {
         let folder = try TemporaryFolder()
         defer { withExtendedLifetime(folder) {} }
         let file = try saved.write("example-1 \r\n", as: "secret", in: folder)

@@ -27,7 +27,7 @@ import Testing
         #expect(try yaml("strata.\(name): \(typed)\n").texts == [setting: plain])
     }
 
-    @Test(arguments: SavedText.allCases) func everyEncodingIsRead(saved: SavedText) throws {
+    @Test(arguments: SavedText.readable) func everyEncodingIsRead(saved: SavedText) throws {
         for (text, isYAML) in [("strata:\r\n  id: node1\r\n", true), (#"{"strata": {"id": "node1"}}"#, false)] {
             #expect(try SettingValues(source: "the file", saved.bytes(text), isYAML: isYAML).texts == [.id: "node1"])
         }

@@ -4,7 +4,6 @@
 internal import Foundation
 internal import Glibc
 internal import Telemetry
-internal import UserInput
 
 /// One line of history.ndjson.
 public struct HistoryEntry: Codable, Hashable, Sendable {
@@ -99,7 +98,7 @@ public enum RunHistory {
             try? file.seek(toOffset: 0)
         }
         let bytes = Array((try? file.read(upToCount: bytesMax)) ?? Data())
-        let lines: [ArraySlice<UInt8>] = ((try? TextFile.decode(bytes)) ?? bytes).split(separator: UInt8(ascii: "\n"))
+        let lines: [ArraySlice<UInt8>] = bytes.split(separator: UInt8(ascii: "\n"))
         let entries: [HistoryEntry] = lines.suffix(entriesMax).compactMap { line in
             guard let entry = try? JSONDecoder().decode(HistoryEntry.self, from: Data(line)) else { return nil }
             return entry.metrics.allSatisfy { abs($0.value) <= StoredNumbers.magnitudeMax } ? entry : nil

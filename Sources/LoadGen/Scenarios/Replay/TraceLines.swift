@@ -20,7 +20,6 @@ final class TraceLines {
     private let path: String
     private let descriptor: Int32
     private let decompressor: (name: String, process: ChildProcess)?
-    private var text: TextStream = TextStream()
     private var buffer: [UInt8] = []
     private var position: Int = 0
     private var isAtEnd: Bool = false
@@ -98,8 +97,9 @@ final class TraceLines {
         chunk.removeLast(Self.chunkBytes - count)
         isAtEnd = count == 0
         if isAtEnd { try checkDecompressor() }
+        let isAtStart = number == 0 && buffer.isEmpty
         do throws(InputError) {
-            buffer += try isAtEnd ? text.finish() : text.append(chunk)
+            buffer += chunk.dropFirst(isAtStart ? try TextFile.markBytes(in: chunk.span) : 0)
         } catch {
             throw .usage("\(path) can't be read: \(error)")
         }

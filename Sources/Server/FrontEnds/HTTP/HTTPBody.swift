@@ -64,20 +64,21 @@ package struct HTTPBody {
         _ body: ByteBuffer, known: [String], example: String, beside query: QueryParameters?, isOptional: Bool,
         valuesMax: Int = HTTPBody.valuesMax
     ) throws(HTTPProblem) {
+        let markBytes: Int
+        do throws(InputError) {
+            markBytes = try TextFile.markBytes(in: body.readableBytesUInt8Span)
+        } catch {
+            throw .badRequest("the body is not JSON (\(error)); send \(example)")
+        }
         let read: Result<JSONValue, JSONFailure> = body.withUnsafeReadableBytes { bytes in
             if isOptional, bytes.isEmpty { return .success(.object([])) }
             do throws(JSONFailure) {
-                return .success(try JSONReader.read(bytes, valuesMax: valuesMax))
+                return .success(try JSONReader.read(.init(rebasing: bytes[markBytes...]), valuesMax: valuesMax))
             } catch {
                 return .failure(error)
             }
         }
-        let document: JSONValue
-        switch read {
-        case .success(let value): document = value
-        case .failure(let failure):
-            document = try Self.decodeAndRead(body, after: failure, example: example, valuesMax: valuesMax)
-        }
+        let document = try read.mapError { Self.problem($0, example: example) }.get()
         try self.init(document, named: "the body", known: known, example: example)
         if let name = query?.names.first(where: { value($0) != nil }) {
             throw HTTPProblem.badRequest("'\(name)' appears twice, in the query and in the body; give it once")
@@ -95,26 +96,6 @@ package struct HTTPBody {
             throw HTTPProblem.badRequest(
                 "the field \(TypedValue.quoted(unknown.name)) is not known here; "
                     + NearestName.hint(unknown.name, in: known))
-        }
-    }
-
-    /// Parses a body that has a byte order mark or is UTF-16. It runs after `failure`, so other bodies pay nothing.
-    private static func decodeAndRead(
-        _ body: ByteBuffer, after failure: JSONFailure, example: String, valuesMax: Int
-    ) throws(HTTPProblem) -> JSONValue {
-        guard failure.kind == .syntax else { throw problem(failure, example: example) }
-        let bytes = body.withUnsafeReadableBytes { [UInt8]($0) }
-        let text: [UInt8]
-        do throws(InputError) {
-            text = try TextFile.decode(bytes)
-        } catch {
-            throw .badRequest("the body is not JSON (\(error)); send \(example)")
-        }
-        guard text != bytes else { throw problem(failure, example: example) }
-        do throws(JSONFailure) {
-            return try JSONReader.read(text, valuesMax: valuesMax)
-        } catch {
-            throw problem(error, example: example)
         }
     }
 

@@ -112,8 +112,7 @@ package final class BootstrapToken: Service {
         var bytes = [UInt8](repeating: 0, count: 2 * (bytesAllowed.upperBound + 2))
         // Unsafe: read(2) takes a pointer, which does not outlive the call.
         let count = try bytes.withUnsafeMutableBytes { try file.read(into: $0) }
-        var stream = TextStream()
-        let line = try stream.append(Array(bytes[..<count])).prefix { !"\r\n".utf8.contains($0) }
+        let line = try TextFile.decode(Array(bytes[..<count])).prefix { !"\r\n".utf8.contains($0) }
         guard bytesAllowed.contains(line.count) else {
             throw ServerError.configuration(
                 "its first line must have \(bytesAllowed.lowerBound) to \(bytesAllowed.upperBound) bytes")
