@@ -77,20 +77,22 @@ import Testing
         let text = Self.sample
         let forms = [
             "\u{feff}" + text, text.replacing("\n", with: "\r\n"), text.replacing("\n", with: "\r"),
-            text.replacing("  ", with: "\t"), text.replacing("  update", with: "\tupdate"),
-            text.replacing(" ", with: "\u{a0}"), "```yaml\n" + text + "```\n", "---\n" + text,
-            text.replacing("kv_a", with: "ｋｖ＿ａ"), text.replacing("kv_a", with: "kv_a."),
-            text.replacing("70", with: "\"70\"  # most"), text.replacing("\n", with: " \n\t\n"),
+            "---\n" + text, text.replacing("70", with: "\"70\"  # most"), text.replacing("\n", with: " \n\n"),
         ]
         for form in forms { #expect(try expand(form).words == ["run"] + Self.words, "\(form.debugDescription)") }
         #expect(try expand(try #require(text.data(using: .utf16))).words == ["run"] + Self.words)
-        #expect(try expand(Data([0x23, 0xe9, 0x0a] + text.utf8)).words == ["run"] + Self.words)
+        let error = #expect(throws: LoadGenError.self) { try expand(Data([0x23, 0xe9, 0x0a] + text.utf8)) }
+        #expect(error?.description.contains("w.yaml: line 1 is not UTF-8") == true)
     }
 
     @Test(arguments: [
         ("", "1: the file is empty"), ("- kv_a", "1: the file holds a list"),
         ("\nkeys: 5", "2: the key 'workload' is missing"),
         ("workload: kv_a\nkeys: 5: 6", "2: this can't be read as YAML"),
+        ("workload: kv_a\r\nmix:\r\n\tread: 1", "3: this can't be read as YAML: YAML does not allow a tab"),
+        ("```yaml\nworkload: kv_a\n```", "remove the code fence"), ("workload: kv_a\n```", "remove the code fence"),
+        ("workload:\u{a0}kv_a", "no-break space"), ("workload: kv_a\nmix:\n\u{a0}read: 1", "no-break space"),
+        ("workload: ｋｖ＿ａ", "1: 'ｋｖ＿ａ' is not a workload"), ("workload: kv_a.", "did you mean 'kv_a'?"),
         ("workload: kv_a\nclinets: 5", "2: 'clinets' is not a known key; did you mean 'clients'?"),
         ("workload: kv_a\nendpoints: a:1", "2: 'endpoints' does not describe a load"),
         ("workload: kv_a\nserver_options: --io uring", "2: 'server_options' does not describe a load"),

@@ -107,10 +107,6 @@ extension SettingValues {
         do throws(JSONFailure) {
             (document, lines) = try Self.parse(text, isYAML: isYAML)
         } catch {
-            if isYAML, Self.isIndentedByTab(line: error.line, of: text) {
-                throw .configuration(
-                    "\(source), line \(error.line): YAML does not allow a tab here; indent with spaces")
-            }
             throw .configuration("\(source) \(isYAML ? "is not YAML" : error.verdict): \(error); \(example)")
         }
         guard case .object(let top) = document else {
@@ -153,15 +149,6 @@ extension SettingValues {
         }
         // Almost all JSON is valid YAML. If that parse fails, errors have no line numbers.
         return (try JSONReader.read(Array(text.utf8), valuesMax: YAMLSize.valuesMax), try? YAMLDocument(text))
-    }
-
-    private static func isIndentedByTab(line: Int, of text: String) -> Bool {
-        var current = 1
-        for byte in text.utf8 {
-            if current == line, byte != UInt8(ascii: " ") { return byte == UInt8(ascii: "\t") }
-            if byte == UInt8(ascii: "\n") { current += 1 }
-        }
-        return false
     }
 
     /// Splits nested names at their dots, so that `log.level` means `level` within `log`. No key has many parts.

@@ -8,11 +8,12 @@ package struct YAMLDocument {
 
     /// - Throws: `JSONFailure` with the position of the syntax error, or of the value that exceeds ``YAMLSize``.
     package init(_ text: String) throws(JSONFailure) {
+        try Self.refuseNoBreakSpace(in: text)
         try YAMLSize.check(text)
         do {
             root = try Yams.compose(yaml: text, .basic)
         } catch let error as YamlError {
-            throw Self.failure(error)
+            throw Self.failure(error, in: text)
         } catch {
             throw JSONFailure(what: "\(error)", line: 1, column: 1)
         }
@@ -79,10 +80,34 @@ package struct YAMLDocument {
         JSONFailure(what: what, line: mark?.line ?? 1, column: mark?.column ?? 1)
     }
 
-    private static func failure(_ error: YamlError) -> JSONFailure {
+    /// A no-break space looks like an indentation, but YAML would read it as a part of the key.
+    private static func refuseNoBreakSpace(in text: String) throws(JSONFailure) {
+        for (index, line) in lines(of: text).enumerated() {
+            let key = line.prefix { $0.isLetter || " -_.:".contains($0) }
+            guard line[key.endIndex...].first == "\u{a0}", key.last == ":" || key.allSatisfy({ $0 == " " })
+            else { continue }
+            throw JSONFailure(
+                what: "this is a no-break space; type a plain one", line: index + 1, column: key.count + 1)
+        }
+    }
+
+    /// Names what libyaml only calls a character "that cannot start any token".
+    private static func cause(at mark: Mark, in text: String) -> String? {
+        switch lines(of: text).dropFirst(mark.line - 1).first?.dropFirst(mark.column - 1).first {
+        case "\t": "YAML does not allow a tab here; indent with spaces"
+        case "`": "YAML does not allow a backtick here; remove the code fence"
+        default: nil
+        }
+    }
+
+    private static func lines(of text: String) -> [Substring] {
+        text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+    }
+
+    private static func failure(_ error: YamlError, in text: String) -> JSONFailure {
         switch error {
-        case .scanner(_, let problem, let mark, _), .parser(_, let problem, let mark, _),
-            .composer(_, let problem, let mark, _):
+        case .scanner(_, let problem, let mark, _): failure(cause(at: mark, in: text) ?? problem, mark)
+        case .parser(_, let problem, let mark, _), .composer(_, let problem, let mark, _):
             failure(problem, mark)
         case .reader(let problem, _, _, _): failure(problem, nil)
         case .duplicatedKeysInMapping(let names, let context):

@@ -53,7 +53,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("strata:\n\tid: node1\n", "line 2: YAML does not allow a tab"),
+        ("strata:\n\tid: node1\n", "line 2, column 1: YAML does not allow a tab"),
         ("strata:\n  log.level: info\n  log: {level: debug}", "line 3: 'strata.log.level' appears twice"),
         ("log.level: debug", "belongs within"), ("strata:\n  log.retained: 1,5GB", "comma"),
         ("strata:\n  election.timeout: 2h", "50 to 60000"), ("strata:\n  data: ~", "reads a ~ alone as null"),

@@ -2,10 +2,10 @@
 
 enum JavaProperties {
     /// Returns each key once, with its last value, in the order of the lines. Any text is valid.
-    /// - Parameter text: its lines end with a line feed.
     static func settings(in text: String) -> [WorkloadFile.Entry] {
         var settings: [String: WorkloadFile.Entry] = [:]
-        var lines = text.split(separator: "\n", omittingEmptySubsequences: false).enumerated().makeIterator()
+        var lines = text.split(omittingEmptySubsequences: false) { $0 == "\n" || $0 == "\r\n" || $0 == "\r" }
+            .enumerated().makeIterator()
         while let (index, first) = lines.next() {
             var part = first.drop(while: \.isWhitespace)
             guard let start = part.first, start != "#", start != "!" else { continue }

@@ -50,7 +50,12 @@ struct WorkloadFile {
         } catch {
             throw .usage(error.description)
         }
-        let text = PastedYAML.cleaned(String(decoding: bytes, as: UTF8.self))
+        let text: String
+        do throws(InputError) {
+            text = try TextFile.string(bytes)
+        } catch {
+            throw .usage("\(path): \(error)")
+        }
         let properties = JavaProperties.settings(in: text)
         if ForeignWorkload.isYCSB(properties) {
             adopt(try ForeignWorkload(ycsb: properties, path: path))
@@ -177,16 +182,13 @@ struct WorkloadFile {
     }
 
     private func entry(_ key: String, _ value: JSONValue, at line: Int) throws(LoadGenError) -> Entry {
-        guard var text = Self.text(of: value) else {
+        guard let text = Self.text(of: value) else {
             throw failure("'\(key)' has \(value.kind) where it takes one value", at: line)
         }
         guard !text.isEmpty else { throw failure("'\(key)' is empty; give a value or leave it out", at: line) }
-        guard !text.contains("\u{fffd}") else { throw failure("this line is not UTF-8; convert the file", at: line) }
         guard !text.unicodeScalars.contains(where: { $0.properties.generalCategory == .control }) else {
             throw failure("'\(key)' is \(TypedValue.quoted(text)); write one line without control characters", at: line)
         }
-        // Some keyboards end a word with a full stop by themselves.
-        if key != "name", text.hasSuffix("."), text.dropLast().last?.isLetter == true { text.removeLast() }
         return Entry(key: key, value: text, line: line)
     }
 
