@@ -76,7 +76,7 @@ extension ProcessTests {
             (#"{"strata":{"address":":21050","peers":":21051","joins":true}}"#, "strata.join"),
             (#"{"strata":{"address":":21050","peer":":21051"}}"#, "strata.peer"),
             (#"{"strata":{"address":true,"peers":[":21051"]}}"#, "strata.address"),
-            (#"{"address":":21050","peers":[":21051"]}"#, "within \"strata\""), ("", "is not JSON"),
+            (#"{"address":":21050","peers":[":21051"]}"#, "within \"strata\""), ("", "holds null"),
             ("{}", "no \"strata\""),
         ])
         func aWrongConfigurationFile(json: String, words: String) throws {

@@ -71,8 +71,8 @@ package enum ConfigurationReference {
 
         ## The file
 
-        A file whose name ends with `.yaml` or `.yml` is read as YAML, and any other as JSON. It may be UTF-8, or UTF-16
-        with a byte order mark. Write a key with dots (`strata.log.level: info`), or nest it:
+        The file is YAML or JSON, whatever its name. It may be UTF-8, or UTF-16 with a byte order mark.
+        Write a key with dots (`strata.log.level: info`), or nest it:
 
         ```yaml
         strata:

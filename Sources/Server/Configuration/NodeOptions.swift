@@ -118,7 +118,7 @@ package struct NodeOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "A file with settings, YAML when its name ends with .yaml or .yml, else JSON; flags and environment "
+            "A file with settings, in YAML or JSON; flags and environment "
                 + "variables override it. (default: the variable \(Setting.fileVariable))"))
     package var config: String?
 

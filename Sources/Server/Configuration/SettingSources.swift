@@ -81,8 +81,7 @@ extension SettingValues {
     /// The size limit of a configuration file.
     package static let fileBytesMax = 1024 * 1024
 
-    /// Reads a configuration file, YAML or JSON by its name: `{"strata": {"id": "node1", "peers": [":7002", ":7003"],
-    /// "peer": {"port": 7004}}}`.
+    /// Reads a configuration file in YAML or JSON: `{"strata": {"id": "node1", "peers": [":7002", ":7003"]}}`.
     package init(file path: String) throws(ServerError) {
         let bytes: [UInt8]
         do throws(InputError) {
@@ -90,24 +89,20 @@ extension SettingValues {
         } catch {
             throw .configuration("the configuration file \(error)")
         }
-        let isYAML = [".yaml", ".yml"].contains { TypedValue.word(path).hasSuffix($0) }
-        try self.init(source: "the configuration file \(path)", bytes, isYAML: isYAML)
+        try self.init(source: "the configuration file \(path)", bytes)
     }
 
-    /// Reads the content of a configuration file, in UTF-8 or UTF-16.
-    package init(source: String, _ bytes: [UInt8], isYAML: Bool) throws(ServerError) {
+    /// Reads the content of a configuration file, without a byte order mark. One parser reads both formats.
+    package init(source: String, _ bytes: [UInt8]) throws(ServerError) {
         self.init(source: source)
-        let example =
-            isYAML
-            ? #"write strata: {id: node1, address: ":7001"}"#
-            : #"write {"strata": {"id": "node1", "address": ":7001"}}"#
-        let text = try Self.decode(bytes, of: source)
+        let example = #"write {"strata": {"id": "node1", "address": ":7001"}}"#
+        let file: YAMLDocument
         let document: JSONValue
-        let lines: YAMLDocument?
-        do throws(JSONFailure) {
-            (document, lines) = try Self.parse(text, isYAML: isYAML)
+        do {
+            file = try YAMLDocument(TextFile.string(bytes))
+            document = try file.value()
         } catch {
-            throw .configuration("\(source) \(isYAML ? "is not YAML" : error.verdict): \(error); \(example)")
+            throw .configuration("\(source) is not YAML or JSON: \(error)")
         }
         guard case .object(let top) = document else {
             throw .configuration("\(source) holds \(document.kind); an object is expected: \(example)")
@@ -126,29 +121,8 @@ extension SettingValues {
             }
         }
         guard !top.isEmpty else { throw .configuration("\(source) has no \"strata\"; \(example)") }
-        try take(top, below: []) { names in source + (lines?.line(of: names).map { ", line \($0)" } ?? "") }
+        try take(top, below: []) { names in source + (file.line(of: names).map { ", line \($0)" } ?? "") }
         self = try resolved(calling: \.key)
-    }
-
-    private static func decode(_ bytes: [UInt8], of source: String) throws(ServerError) -> String {
-        guard bytes.count <= fileBytesMax else {
-            throw .configuration("\(source) has more than \(fileBytesMax) bytes; is it the right one?")
-        }
-        do throws(InputError) {
-            return try TextFile.string(TextFile.decode(bytes))
-        } catch {
-            throw .configuration("\(source) can't be read: \(error)")
-        }
-    }
-
-    /// Returns the document, and the lines of its keys if they are known.
-    private static func parse(_ text: String, isYAML: Bool) throws(JSONFailure) -> (JSONValue, YAMLDocument?) {
-        if isYAML {
-            let document = try YAMLDocument(text)
-            return (try document.value(), document)
-        }
-        // Almost all JSON is valid YAML. If that parse fails, errors have no line numbers.
-        return (try JSONReader.read(Array(text.utf8), valuesMax: YAMLSize.valuesMax), try? YAMLDocument(text))
     }
 
     /// Splits nested names at their dots, so that `log.level` means `level` within `log`. No key has many parts.

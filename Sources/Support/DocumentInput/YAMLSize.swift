@@ -1,11 +1,12 @@
-// Measures a YAML text before any of it is built. Yams builds the whole tree and hashes each key with its aliases
-// expanded, so this file reads the events of Yams's own libyaml instead.
+// Measures a YAML text before any of it is built. libyaml limits only the nesting of the text. Yams hashes each key
+// with its aliases expanded, and frees a chain of aliases by recursion, so a small file could hang or crash it. This
+// file therefore counts the events of Yams's own libyaml first.
 import CYaml
 
 /// The size of a YAML node with all its aliases expanded.
-package struct YAMLSize {
+struct YAMLSize {
     /// The most keys and values in one file: a few aliases can expand to billions.
-    package static let valuesMax: Int = 10_000
+    private static let valuesMax: Int = 10_000
     /// The most bytes of all keys and values, with aliases expanded. A file with more is refused.
     static let bytesMax: Int = 4 * 1024 * 1024
     /// The deepest nesting of mappings and lists. A deeper file is refused.

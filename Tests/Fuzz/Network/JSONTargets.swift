@@ -16,7 +16,7 @@ func jsonTargets() -> [FuzzTarget] {
         },
         FuzzTarget(name: "configuration-file") { mutator in
             let bytes = document(files, &mutator)
-            let values = try SettingValues(source: "fuzz", bytes, isYAML: false)
+            let values = try SettingValues(source: "fuzz", bytes)
             for (setting, text) in values.texts { precondition(setting.problem(with: text) == nil) }
         },
         FuzzTarget(name: "base64") { mutator in

@@ -12,8 +12,8 @@ import Testing
 @testable import ServerConfig
 
 @Suite(.shared) struct SettingSourcesTests {
-    private func file(_ text: String, isYAML: Bool = false) throws -> ServerConfiguration {
-        try EffectiveSettings([SettingValues(source: "the file", Array(text.utf8), isYAML: isYAML)]).configuration()
+    private func file(_ text: String) throws -> ServerConfiguration {
+        try EffectiveSettings([SettingValues(source: "the file", Array(text.utf8))]).configuration()
     }
 
     private func environment(_ values: [String: String]) throws -> ServerConfiguration {
@@ -58,12 +58,9 @@ import Testing
 
     @Test(arguments: [
         // Invalid JSON, reported with its position.
-        ("", "is not JSON", "line 1, column 1: it is empty"), ("  \n", "is not JSON", "line 2, column 1"),
-        ("{", "is not JSON", "column 2"), ("strata: {}", "is not JSON", "line 1, column 1"),
-        ("{\"strata\":\n{\"id\":}}", "is not JSON", "line 2, column 7"),
-        ("{\"strata\":{}} x", "is not JSON", "follows"),
-        ("{'strata':{}}", "is not JSON", "a name in quotes"), ("{\"strata\":{},}", "is not JSON", "a name in quotes"),
-        (#"{"strata":{"id":"a","id":"b"}}"#, "\"id\" appears twice", "column 21"),
+        ("{", "is not YAML or JSON", "line 2, column 1"), ("{\"strata\":\n{\"id\":]}", "or JSON", "line 2, column 7"),
+        ("{\"strata\":{}} x", "is not YAML or JSON", "line 1, column 15"),
+        (#"{"strata":{"id":"a","id":"b"}}"#, "\"id\" appears twice", "line 1"),
         (#"{"strata":{},"strata":{}}"#, "appears twice", "strata"),
         // The wrong shape.
         ("[]", "a list", "an object is expected"), ("null", "null", "an object is expected"),
@@ -173,11 +170,10 @@ import Testing
               log:
                 level: debug
                 format: json
-            """, isYAML: true)
+            """)
         #expect(found.id == "node1" && found.address.port == 1 && found.isJoining && found.peerPort == 4)
         #expect(found.peers.map(\.description) == ["127.0.0.1:2", "host:3"] && found.runtimeOptions.leases == .on)
         #expect(found.logLevel == .debug && found.logFormat == .json)
-        #expect(try file(#"{"strata": {"id": "a"}}"#, isYAML: true).id == "a", "JSON is YAML too")
     }
 
     @Test(arguments: [
@@ -198,7 +194,7 @@ import Testing
         ("", "the file holds null", "an object is expected"),
     ])
     func aWrongYAMLFileIsRefusedByLine(text: String, found: String, expected: String) {
-        let error = #expect(throws: ServerError.self) { try file(text, isYAML: true) }
+        let error = #expect(throws: ServerError.self) { try file(text) }
         let words = error?.description ?? ""
         #expect(words.contains(found) && words.contains(expected), "\(words)")
     }

@@ -14,7 +14,7 @@ import Testing
         defer { withExtendedLifetime(folder) {} }
         _ = try SavedText.plain.write("x", as: "file", in: folder)
         let text = "strata: {\(fields)}".replacingOccurrences(of: "@", with: folder.path)
-        let values = try SettingValues(source: "the file", Array(text.utf8), isYAML: true)
+        let values = try SettingValues(source: "the file", Array(text.utf8))
         let node = try EffectiveSettings([values]).configuration()
         do {
             try ConfigCommand.Check.check(node)

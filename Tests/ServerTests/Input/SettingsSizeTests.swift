@@ -5,9 +5,9 @@ import Testing
 @testable import ServerConfig
 
 @Suite(.shared) struct SettingsSizeTests {
-    private func refusal(_ text: String, isYAML: Bool = true) -> String {
+    private func refusal(_ text: String) -> String {
         let error = #expect(throws: ServerError.self) {
-            try SettingValues(source: "the file", Array(text.utf8), isYAML: isYAML)
+            try SettingValues(source: "the file", Array(text.utf8))
         }
         return error?.description ?? ""
     }
@@ -26,8 +26,8 @@ import Testing
         #expect(refusal("a0: &a0 x\n\(levels)? *a30\n: 1\n").contains("more than 10000 values"))
     }
 
-    @Test(arguments: [false, true]) func manyValues(isYAML: Bool) {
-        #expect(refusal("{\"strata\": \(list("1", 400_000))}", isYAML: isYAML).contains("more than 10000 values"))
+    @Test func manyValues() {
+        #expect(refusal("{\"strata\": \(list("1", 400_000))}").contains("more than 10000 values"))
     }
 
     @Test func deepNesting() {
@@ -35,8 +35,13 @@ import Testing
         #expect(refusal(String(repeating: "[", count: 500_000)).contains("is not YAML"))
     }
 
+    @Test func aLongChainOfAliases() {
+        let links = (1...40_000).map { "- &a\($0) [*a\($0 - 1)]\n" }.joined()
+        #expect(refusal("- &a0 x\n" + links).contains("more than 10000 values"))
+    }
+
     @Test func aFewAliasesWork() throws {
-        let values = try SettingValues(source: "the file", Array("strata: {id: &n a, rack: *n}".utf8), isYAML: true)
+        let values = try SettingValues(source: "the file", Array("strata: {id: &n a, rack: *n}".utf8))
         #expect(values.texts == [.id: "a", .rack: "a"])
     }
 }

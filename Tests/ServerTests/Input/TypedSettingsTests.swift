@@ -2,13 +2,14 @@
 import ArgumentParser
 import Foundation
 import SuiteTraits
+import TestSupport
 import Testing
 
 @testable import ServerConfig
 
 @Suite(.shared) struct TypedSettingsTests {
     private func yaml(_ text: String) throws -> SettingValues {
-        try SettingValues(source: "the file", Array(text.utf8), isYAML: true)
+        try SettingValues(source: "the file", Array(text.utf8))
     }
 
     @Test(arguments: [
@@ -28,8 +29,10 @@ import Testing
     }
 
     @Test(arguments: SavedText.readable) func everyEncodingIsRead(saved: SavedText) throws {
-        for (text, isYAML) in [("strata:\r\n  id: node1\r\n", true), (#"{"strata": {"id": "node1"}}"#, false)] {
-            #expect(try SettingValues(source: "the file", saved.bytes(text), isYAML: isYAML).texts == [.id: "node1"])
+        let folder = try TemporaryFolder()
+        defer { withExtendedLifetime(folder) {} }
+        for text in ["strata:\r\n  id: node1\r\n", "{\r\n\t\"strata\":{\r\n\t\t\"id\":\t\"node1\"\r\n\t}\r\n}\r\n"] {
+            #expect(try SettingValues(file: saved.write(text, as: "settings", in: folder)).texts == [.id: "node1"])
         }
     }
 
