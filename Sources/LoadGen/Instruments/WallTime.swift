@@ -1,4 +1,5 @@
 // Wall-clock time, for names and timestamps. Don't use it to measure durations.
+internal import Foundation
 import Glibc
 
 /// A moment of civil time, UTC, for file names and report headers.
@@ -13,15 +14,10 @@ public struct WallTime: Hashable, Sendable {
 
     /// Parses the format of ``WallTime/iso8601``. Fails for any other text.
     public init?(iso8601 text: String) {
-        let numbers = text.split { !$0.isNumber }.compactMap { Int32($0) }
-        guard numbers.count == 7 else { return nil }
-        var parts = tm()
-        parts.tm_year = numbers[0] &- 1900
-        parts.tm_mon = numbers[1] &- 1
-        (parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec) = (numbers[2], numbers[3], numbers[4], numbers[5])
-        // A time that overflows has another text, so the comparison refuses it.
-        milliseconds = Int64(timegm(&parts)) &* 1000 &+ Int64(numbers[6])
-        guard numbers[6] < 1000, iso8601 == text else { return nil }
+        guard let date = try? Date.ISO8601FormatStyle(includingFractionalSeconds: true).parse(text) else { return nil }
+        milliseconds = Int64((date.timeIntervalSince1970 * 1000).rounded())
+        // Foundation also accepts 30 February, an offset, and text after the time.
+        guard iso8601 == text else { return nil }
     }
 
     /// Reads the system's real-time clock.

@@ -1,4 +1,5 @@
 // Durations and points in time. Durations are added up in attoseconds, the unit of `Duration`.
+import Foundation
 
 extension TypedValue {
     private static let second: UInt128 = 1_000_000_000_000_000_000
@@ -98,38 +99,19 @@ extension TypedValue {
     /// Returns nil unless `text` is a date that exists, with an optional time.
     private static func milliseconds(ofDate text: String) -> Int64? {
         let pattern =
-            #/([0-9]{4})-([0-9]{2})-([0-9]{2})(?:[T ](.+))?/#
-        guard let (_, yearText, monthText, dayText, timeText) = text.wholeMatch(of: pattern)?.output,
-            let year: Int64 = Int64(yearText), let month = Int(monthText), let day = Int64(dayText),
-            let time: Int64 = milliseconds(ofTime: timeText ?? "00:00")
+            #/
+            ([0-9]{4}-[0-9]{2}-[0-9]{2})
+            (?: [T\s] ([0-9]{2}:[0-9]{2}) (?: (:[0-9]{2}) (?: [.,] ([0-9]+) )? )?
+                \s? (?: Z | UTC | ([-+][0-9]{2} (?: :? [0-5][0-9] )?) )? )?
+            /#
+        guard let (_, day, minute, second, fraction, zone) = text.wholeMatch(of: pattern)?.output else { return nil }
+        let style = Date.ISO8601FormatStyle()
+        let time = "\(day)T\(minute ?? "00:00")\(second ?? ":00")"
+        // Foundation reads 30 February as 2 March, and 25:00 as the next day. Such a time prints differently.
+        guard (try? style.parse(time + "Z")).map(style.format) == time + "Z",
+            let date = try? style.parse(time + (zone ?? "Z")),
+            let thousandths = Int64("\(fraction ?? "")000".prefix(3))
         else { return nil }
-        let isLeap = year % 4 == 0 && (year % 100 != 0 || year % 400 == 0)
-        let lengths: [Int64] = [31, isLeap ? 29 : 28, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]
-        guard (1...12).contains(month), (1...lengths[month - 1]).contains(day) else { return nil }
-        func leapDays(before year: Int64) -> Int64 {
-            let last = year - 1
-            return last / 4 - last / 100 + last / 400
-        }
-        let newYear = (year - 1970) * 365 + leapDays(before: year) - leapDays(before: 1970)
-        let days: Int64 = lengths[..<(month - 1)].reduce(newYear, +) + day - 1
-        return days * 86_400_000 + time
-    }
-
-    /// The milliseconds from midnight UTC to a time of day, which may have an offset.
-    private static func milliseconds(ofTime text: Substring) -> Int64? {
-        let pattern:
-            Regex<(Substring, Substring, Substring, Substring?, Substring?, Substring?, Substring?, Substring?)> =
-                #/
-                ([01][0-9]|2[0-3]) : ([0-5][0-9]) (?: : ([0-5][0-9]) (?: [.,] ([0-9]+) )? )?
-                \s? (?: Z | UTC | ([-+]) ([01][0-9]|2[0-3]) (?: :? ([0-5][0-9]) )? )?
-                /#
-        guard
-            let (_, hour, minute, second, fraction, sign, zoneHour, zoneMinute) = text.wholeMatch(of: pattern)?.output
-        else { return nil }
-        func number(_ digits: Substring?) -> Int64 { digits.flatMap { Int64($0) } ?? 0 }
-        let offset = number(zoneHour) * 60 + number(zoneMinute)
-        let minutes = number(hour) * 60 + number(minute) + (sign == "-" ? offset : -offset)
-        let thousandths = number((String(fraction ?? "") + "000").prefix(3))
-        return (minutes * 60 + number(second)) * 1000 + thousandths
+        return Int64(date.timeIntervalSince1970) * 1000 + thousandths
     }
 }

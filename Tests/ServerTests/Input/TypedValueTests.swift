@@ -76,7 +76,9 @@ import UserInput
 
     @Test(arguments: [
         ("01/02/2026", "ambiguous"), ("2026-02-29", "not a point"), ("2026-13-01", "not a point"),
-        ("2026-01-01T25:00", "not a point"), ("-5", "before 1970"), ("1969-12-31", "before 1970"),
+        ("2026-01-01T25:00", "not a point"), ("2026-01-01T10:61", "not a point"),
+        ("2026-02-30T10:00:00+01:00", "not a point"), ("2026-01-01T10:00:00Zx", "not a point"), ("-5", "before 1970"),
+        ("1969-12-31", "before 1970"),
     ])
     func wrongTimestamps(text: String, cause: String) {
         let error = #expect(throws: InputError.self) { try TypedValue.timestamp(text) }
