@@ -20,14 +20,15 @@ package struct ListenAddress: Hashable, Sendable, CustomStringConvertible {
         self.port = port
     }
 
-    /// Reads an address as people type it. Blanks around it, a scheme such as `http://` and a last `/` are ignored.
+    /// Reads an address as people type it. It may have blanks around it, or be a URL such as `http://host:80/`.
     package init(parsing text: String) throws(CommandError) {
         let address = TypedValue.endpoint(text).address
         if address.utf8.contains(UInt8(ascii: ",")) {
             throw .usage("\(TypedValue.quoted(text)) is a list; give one address")
         }
         if address.utf8.contains(UInt8(ascii: "/")) {
-            throw .usage("\(TypedValue.quoted(text)) has a path or an unknown scheme; write host:port")
+            throw .usage(
+                "\(TypedValue.quoted(text)) has a path, a user, an unknown scheme or no valid port; write host:port")
         }
         try self.init(exactly: address)
     }

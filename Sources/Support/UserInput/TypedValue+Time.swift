@@ -8,10 +8,10 @@ extension TypedValue {
     private static let timeUnits: [(names: [String], attoseconds: UInt128)] = [
         (["ns", "nanosecond", "nanoseconds"], second / 1_000_000_000),
         (["us", "\u{b5}s", "\u{3bc}s", "microsecond", "microseconds"], second / 1_000_000),
-        (["ms", "msec", "millis", "millisecond", "milliseconds"], second / 1_000),
-        (["s", "sec", "secs", "second", "seconds"], second),
-        (["m", "min", "mins", "minute", "minutes"], second * 60),
-        (["h", "hr", "hrs", "hour", "hours"], second * 3_600),
+        (["ms", "millisecond", "milliseconds"], second / 1_000),
+        (["s", "sec", "second", "seconds"], second),
+        (["m", "min", "minute", "minutes"], second * 60),
+        (["h", "hour", "hours"], second * 3_600),
         (["d", "day", "days"], second * 86_400),
         (["w", "week", "weeks"], second * 604_800),
     ]

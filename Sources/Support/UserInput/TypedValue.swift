@@ -7,16 +7,16 @@ package enum TypedValue {
     /// The most characters of a text that a message repeats.
     private static let quotedCharactersMax: Int = 64
 
-    private static let trueWords: [String] = ["true", "yes", "on", "1", "y", "enabled"]
-    private static let falseWords: [String] = ["false", "no", "off", "0", "n", "disabled"]
+    private static let trueWords: [String] = ["true", "yes", "on", "1"]
+    private static let falseWords: [String] = ["false", "no", "off", "0"]
     /// Each row holds the names of one choice.
     private static let synonyms: [[String]] = [
-        trueWords, falseWords + ["none"], ["uring", "io-uring", "iouring"], ["warning", "warn"], ["error", "err"],
-        ["critical", "fatal"], ["zipf", "zipfian"], ["require", "required"], ["zstd", "zstandard"],
+        trueWords, falseWords + ["none"], ["uring", "io-uring"], ["warning", "warn"],
     ]
-    private static let schemes: [(prefix: String, isTLS: Bool)] = [
-        ("http://", false), ("https://", true), ("grpc://", false), ("grpcs://", true), ("redis://", false),
-        ("rediss://", true), ("valkey://", false), ("valkeys://", true),
+    /// Whether each scheme asks for TLS.
+    private static let schemes: [String: Bool] = [
+        "http": false, "https": true, "grpc": false, "grpcs": true, "redis": false, "rediss": true, "valkey": false,
+        "valkeys": true,
     ]
 
     /// Parses a truth value: `true`, `yes`, `on` or `1`; `false`, `no`, `off` or `0`.
@@ -44,9 +44,7 @@ package enum TypedValue {
         if names.contains(text) { return text }
         let typed = word(text)
         let others = synonyms.first { $0.contains(typed) } ?? []
-        let letters = typed.filter { $0 != "-" }
         return names.first { word($0) == typed } ?? names.first { others.contains(word($0)) }
-            ?? names.first { !typed.hasPrefix("-") && word($0).filter { $0 != "-" } == letters }
     }
 
     /// Splits a text at commas. The items are trimmed, and empty ones are left out.
@@ -54,15 +52,16 @@ package enum TypedValue {
         text.split(separator: ",").map { trimmed(String($0)) }.filter { !$0.isEmpty }
     }
 
-    /// Removes a scheme such as `http://`, and a trailing `/`, from an address.
-    /// - Returns: the address, and whether its scheme asks for TLS; nil without a scheme.
+    /// Returns the host and port of a URL such as `http://host:8080/`, and whether its scheme asks for TLS.
+    ///
+    /// Any other text is only trimmed, and `isTLS` is nil. This includes a URL with a user, a path or a query, which
+    /// the caller must refuse.
     package static func endpoint(_ text: String) -> (address: String, isTLS: Bool?) {
-        var address: Substring = trimmed(text)[...]
-        let start = address.prefix(16).lowercased()
-        let scheme = schemes.first { start.hasPrefix($0.prefix) }
-        address = address.dropFirst(scheme?.prefix.count ?? 0)
-        if address.hasSuffix("/") { address = address.dropLast() }
-        return (String(address), scheme?.isTLS)
+        let typed = trimmed(text)
+        guard let url = URLComponents(string: typed), let isTLS = schemes[url.scheme?.lowercased() ?? ""],
+            let host = url.host, url.user == nil, url.path.count <= 1, url.query == nil, url.fragment == nil
+        else { return (typed, nil) }
+        return (host + (url.port.map { ":\($0)" } ?? ""), isTLS)
     }
 
     /// Replaces a leading `~` with the home folder.

@@ -6,7 +6,7 @@ import UserInput
 
 @Suite(.shared) struct TypedValueTests {
     private enum Choice: String, CaseIterable {
-        case uring, warning, zipf, on, off, hashlog
+        case uring, warning, on, off
         case readHeavy = "read-heavy"
     }
 
@@ -86,8 +86,8 @@ import UserInput
     }
 
     @Test(arguments: [
-        ("io_uring", "uring"), ("WARN", "warning"), ("zipfian", "zipf"), ("True", "on"), ("no", "off"),
-        ("hash-log", "hashlog"), (" Read_Heavy ", "read-heavy"),
+        ("io_uring", "uring"), ("WARN", "warning"), ("True", "on"), ("no", "off"),
+        (" Read_Heavy ", "read-heavy"),
     ])
     func choices(text: String, name: String) {
         #expect(TypedValue.choice(text, Choice.self)?.rawValue == name)
@@ -108,6 +108,10 @@ import UserInput
         let found = ["HTTP://a:1/", " https://a:1", "a:1"].map(TypedValue.endpoint)
         #expect(found.map { $0.address } == ["a:1", "a:1", "a:1"])
         #expect(found.map { $0.isTLS } == [false, true, nil])
+        #expect(TypedValue.endpoint("grpc://[fe80::1%eth0]:7").address == "[fe80::1%eth0]:7")
+        for text in ["redis:6379", "http://a:1/b", "http://ada@a:1", "http://a:1?b", "ftp://a:1", "http://a:x"] {
+            #expect(TypedValue.endpoint(text) == (text, nil))
+        }
     }
 
     @Test func paths() throws {
