@@ -106,6 +106,9 @@ package struct YAMLDocument {
 
     private static func failure(_ error: YamlError, in text: String) -> JSONFailure {
         switch error {
+        // libyaml looks ahead, and may reach its own limit before it reports the first level.
+        case .parser(_, let problem, let mark, _) where problem.hasPrefix("Maximum nesting level"):
+            failure("it has more than \(YAMLSize.depthMax) levels", mark)
         case .scanner(_, let problem, let mark, _): failure(cause(at: mark, in: text) ?? problem, mark)
         case .parser(_, let problem, let mark, _), .composer(_, let problem, let mark, _):
             failure(problem, mark)

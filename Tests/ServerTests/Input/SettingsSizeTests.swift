@@ -32,7 +32,7 @@ import Testing
 
     @Test func deepNesting() {
         #expect(refusal(String(repeating: "[", count: 100) + String(repeating: "]", count: 100)).contains("32 levels"))
-        #expect(refusal(String(repeating: "[", count: 500_000)).contains("is not YAML"))
+        #expect(refusal(String(repeating: "[", count: 500_000)).contains("32 levels"))
     }
 
     @Test func aLongChainOfAliases() {
