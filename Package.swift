@@ -424,10 +424,7 @@ let package = Package(
                 "LabScenarios", "LoadCore", "LoadGenCommands", "Memory", "ProcessLimits", "Records", "Storage",
                 "StorageLab", "StrataProtocol", "TestSupport", "UserInput", arguments,
             ] + grpc),
-        tests(
-            "InterfaceTests",
-            ["Server", "LoadGen", "LabKit", "SimulatedIO", "StrataProtocol", "TestSupport", protobuf],
-            exclude: ["full-run.json"]),
+        tests("InterfaceTests", ["Server", "LoadGen", "SimulatedIO", "StrataProtocol", "TestSupport", protobuf]),
         tests(
             "StoredDataTests",
             ["LoadGen", "Server", "StrataClient", "StrataProtocol", "TestSupport", grpcTransport] + grpc),

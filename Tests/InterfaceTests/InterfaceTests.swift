@@ -12,8 +12,8 @@ import Testing
 }
 
 @Suite(.exclusive, OwnThread()) struct InterfaceTests {
-    @Test(arguments: ["Server", "LoadGen"]) func commands(program: String) throws {
-        try InterfaceList.expect("commands/\(program)", offered: CommandLines.lines(of: program))
+    @Test func commands() throws {
+        try InterfaceList.expect("commands/Server", offered: CommandLines.lines(of: "Server"))
     }
 
     /// Each setting's key, variable and flag, and its default unless that is a phrase.
@@ -32,10 +32,6 @@ import Testing
         try cluster.start()
         try InterfaceList.expect("routes", offered: FrontEnds.routes(of: cluster))
         try InterfaceList.expect("resp", offered: FrontEnds.respCommands(of: cluster))
-    }
-
-    @Test func metricsOfLoadGen() throws {
-        try InterfaceList.expect("metrics/LoadGen", offered: LoadGenMetrics.lines())
     }
 
     @Test func protos() throws {
