@@ -96,6 +96,18 @@ import Testing
         }
     }
 
+    @Test func aStreamThatInflatesBeyondAnyHistogramIsRefused() {
+        let error = #expect(throws: LabError.self) { try LatencyHistogram(encoded: Self.inflatingText) }
+        #expect(error?.description.contains("larger than any") == true)
+    }
+
+    /// A cookie, a length, and a zlib stream of a million zeros.
+    private static let inflatingText = [
+        "HISTFAAAA9942u3BAQEAAACCIP+vbkhAAQ",
+        String(repeating: "A", count: 1290),
+        "rwZDIQAB",
+    ].joined()
+
     /// Python's hdrhistogram read Fixtures/run.hlog; hlog.json is what it found (Fixtures/hlog.py).
     @Test func anotherLibraryReadsTheLog() throws {
         struct Interval: Decodable {

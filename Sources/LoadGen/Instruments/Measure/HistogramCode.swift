@@ -1,6 +1,7 @@
 // HdrHistogram's portable encoding, version 2: ZigZag LEB128 counts, with a run of zeros as one number, in a zlib
-// stream, as base64. The stream uses stored blocks, which are valid deflate and need no library. Counts survive a round
-// trip; the exact sum, minimum and maximum don't, because the format has no fields for them.
+// stream, as base64. Counts survive a round trip; the exact sum, minimum and maximum don't, because the format has no
+// fields for them.
+internal import CZlib
 internal import Foundation
 
 extension LatencyHistogram {
@@ -20,7 +21,9 @@ private enum HistogramCode {
     static let cookie: UInt64 = 0x1c84_9313
     static let compressedCookie: UInt64 = 0x1c84_9314
     static let headerBytes = 40
-    static let storedBytesMax = 65_535
+    /// The size of the finest histogram with nine bytes for each count. A stream that inflates to more is refused.
+    static let plainBytesMax =
+        headerBytes + 9 * (index(of: LatencyHistogram.trackedNanosecondsMax, magnitude(.fine)) + 1)
     /// Units of 64 ns.
     static let unitMagnitude = 6
 
@@ -44,17 +47,12 @@ private enum HistogramCode {
 
     static func compressed(_ histogram: LatencyHistogram) -> [UInt8] {
         let plain = encoded(histogram)
-        var stream: [UInt8] = [0x78, 0x01]
-        var at = 0
-        repeat {
-            let end = min(at + storedBytesMax, plain.count)
-            let length = UInt16(end - at)
-            stream.append(end == plain.count ? 1 : 0)
-            for word in [length, ~length] { stream += [UInt8(truncatingIfNeeded: word), UInt8(word >> 8)] }
-            stream += plain[at..<end]
-            at = end
-        } while at < plain.count
-        append(adler32(plain[...]), 4, to: &stream)
+        var length = compressBound(uLong(plain.count))
+        var stream = [UInt8](repeating: 0, count: Int(length))
+        // Without compression, the text does not depend on zlib's version, and every release of LoadGen can read it.
+        let status = compress2(&stream, &length, plain, uLong(plain.count), Z_NO_COMPRESSION)
+        precondition(status == Z_OK, "the stream has zlib's own bound")
+        stream.removeLast(stream.count - Int(length))
         var bytes: [UInt8] = []
         append(compressedCookie, 4, to: &bytes)
         append(UInt64(stream.count), 4, to: &bytes)
@@ -109,27 +107,20 @@ private enum HistogramCode {
         return histogram
     }
 
-    /// The content of a stream of stored blocks.
+    /// The content of the zlib stream that follows the cookie and the length.
     private static func inflated(_ bytes: [UInt8]) throws(LabError) -> [UInt8] {
         guard bytes.count > 14, number(bytes[..<4]) == compressedCookie else {
             throw LabError("this is not a compressed histogram of version 2")
         }
-        var plain: [UInt8] = []
-        var at = 10
-        while true {
-            guard at + 5 <= bytes.count, bytes[at] <= 1 else {
-                throw LabError("this histogram is compressed; LoadGen reads stored blocks only")
-            }
-            let length = Int(bytes[at + 1]) | Int(bytes[at + 2]) << 8
-            guard at + 5 + length + 4 <= bytes.count else { throw LabError("a histogram is truncated") }
-            plain += bytes[(at + 5)..<(at + 5 + length)]
-            let isLast = bytes[at] == 1
-            at += 5 + length
-            if isLast { break }
+        var status = Z_OK
+        // Unsafe: zlib writes at most `length` bytes, and then sets `length` to their number.
+        let plain = [UInt8](unsafeUninitializedCapacity: plainBytesMax) { buffer, count in
+            var length = uLong(plainBytesMax)
+            status = uncompress(buffer.baseAddress, &length, Array(bytes[8...]), uLong(bytes.count - 8))
+            count = status == Z_OK ? Int(length) : 0
         }
-        guard number(bytes[at..<(at + 4)]) == adler32(plain[...]) else {
-            throw LabError("a histogram's checksum does not match")
-        }
+        guard status != Z_BUF_ERROR else { throw LabError("a histogram is larger than any that LoadGen writes") }
+        guard status == Z_OK else { throw LabError("a histogram is damaged or truncated") }
         return plain
     }
 
@@ -160,13 +151,4 @@ private enum HistogramCode {
     }
 
     private static func number(_ bytes: ArraySlice<UInt8>) -> UInt64 { bytes.reduce(0) { $0 << 8 | UInt64($1) } }
-
-    private static func adler32(_ bytes: ArraySlice<UInt8>) -> UInt64 {
-        var (low, high): (UInt64, UInt64) = (1, 0)
-        for byte in bytes {
-            low = (low + UInt64(byte)) % 65_521
-            high = (high + low) % 65_521
-        }
-        return high << 16 | low
-    }
 }
