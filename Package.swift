@@ -303,8 +303,8 @@ let package = Package(
         part(
             "LoadCore", in: "LoadGen/Core",
             [
-                "Base", "IOBackend", "KafkaProtocol", "LabKit", "Memory", "Records", "Storage", "StrataClient",
-                "StrataProtocol", "UserInput", arguments, embeddedNIO, protobuf,
+                "Base", "IOBackend", "KafkaProtocol", "LabKit", "Memory", "ProcessLimits", "Records", "Storage",
+                "StrataClient", "StrataProtocol", "UserInput", arguments, embeddedNIO, protobuf,
             ] + nio + http2 + tls),
         part(
             "LabCluster", in: "LoadGen/Cluster",

@@ -3,6 +3,7 @@
 import Base
 package import Glibc
 import LabKit
+import ProcessLimits
 import Synchronization
 
 /// A child and its exit. Start it from the main thread: the parent-death signal is bound to the thread that starts it.
@@ -34,9 +35,14 @@ package final class ChildProcess: Sendable {
             line = [ChildProcess.setpriv, "--pdeathsig", "KILL"] + line
         }
         let padding = ChildProcess.padding.withLock { $0 }
-        if !padding.isEmpty { line = ["/usr/bin/env", "LOADGEN_PADDING=" + padding] + line }
-        pid = try ChildProcess.spawn(line, logPath: logPath, output: output)
-        let pid = pid
+        let spawn = Spawn(
+            arguments: line, variables: padding.isEmpty ? [:] : ["LOADGEN_PADDING": padding],
+            redirections: [0: .null, 2: .appending(path: logPath), 1: .descriptor(output ?? 2)], makesGroup: true,
+            resetsSignals: true)
+        var pid: pid_t = 0
+        let code = spawn.start(line[0], &pid)
+        guard code == 0 else { throw .cluster("can't start \(line[0]): \(String(cString: strerror(code)))") }
+        self.pid = pid
         ChildProcess.alive.withLock { $0.append(pid) }
     }
 
@@ -56,37 +62,6 @@ package final class ChildProcess: Sendable {
             close(ends[0])
             throw error
         }
-    }
-
-    private static func spawn(_ line: [String], logPath: String, output: Int32?) throws(LoadGenError) -> pid_t {
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
-        posix_spawn_file_actions_addopen(&actions, 1, logPath, O_WRONLY | O_CREAT | O_APPEND, 0o644)
-        posix_spawn_file_actions_adddup2(&actions, 1, 2)
-        if let output { posix_spawn_file_actions_adddup2(&actions, output, 1) }
-        var attributes = posix_spawnattr_t()
-        posix_spawnattr_init(&attributes)
-        defer { posix_spawnattr_destroy(&attributes) }
-        var none = sigset_t()
-        sigemptyset(&none)
-        var all = sigset_t()
-        sigfillset(&all)
-        posix_spawnattr_setsigmask(&attributes, &none)
-        posix_spawnattr_setsigdefault(&attributes, &all)
-        posix_spawnattr_setpgroup(&attributes, 0)
-        let flags = POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETPGROUP
-        posix_spawnattr_setflags(&attributes, Int16(flags))
-        var argv = line.map { strdup($0) }
-        argv.append(nil)
-        defer { for argument in argv { free(argument) } }
-        var pid: pid_t = 0
-        let code = posix_spawn(&pid, line[0], &actions, &attributes, argv, environ)
-        guard code == 0 else {
-            throw LoadGenError.cluster("can't start \(line[0]): \(String(cString: strerror(code)))")
-        }
-        return pid
     }
 
     /// Whether the process has exited. Unlike `status`, this does not reap it, so /proc can still be read.

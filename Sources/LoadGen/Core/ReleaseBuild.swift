@@ -3,6 +3,7 @@
 import Foundation
 import Glibc
 import LabKit
+import ProcessLimits
 
 package enum ReleaseBuild {
     enum Decision: Hashable {
@@ -73,15 +74,8 @@ package enum ReleaseBuild {
 
     /// Runs a command with its output on standard error; standard output belongs to the results.
     private static func run(_ line: [String]) throws(LoadGenError) -> Int32 {
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_adddup2(&actions, 2, 1)
-        var argv = line.map { strdup($0) }
-        argv.append(nil)
-        defer { for argument in argv { free(argument) } }
         var pid: pid_t = 0
-        let code = posix_spawnp(&pid, line[0], &actions, nil, argv, environ)
+        let code = Spawn(arguments: line, redirections: [1: .descriptor(2)]).start(line[0], &pid)
         guard code == 0 else {
             throw LoadGenError.failed("can't start \(line[0]): \(String(cString: strerror(code))); is it in PATH?")
         }

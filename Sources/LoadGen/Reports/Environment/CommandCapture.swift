@@ -1,6 +1,7 @@
 // Runs a short command and keeps what it prints: git, swift. Never for anything that runs long or asks questions.
 import Base
 internal import Glibc
+internal import ProcessLimits
 
 /// Runs helper programs of the system.
 public enum CommandCapture {
@@ -57,17 +58,11 @@ public enum CommandCapture {
         for end in ends {
             _ = fcntl(end, F_SETFD, FD_CLOEXEC)
         }
-        var actions = posix_spawn_file_actions_t()
-        posix_spawn_file_actions_init(&actions)
-        defer { posix_spawn_file_actions_destroy(&actions) }
-        posix_spawn_file_actions_addopen(&actions, 0, "/dev/null", O_RDONLY, 0)
-        posix_spawn_file_actions_adddup2(&actions, ends[1], 1)
-        posix_spawn_file_actions_addopen(&actions, 2, "/dev/null", O_WRONLY, 0)
+        // In a group of its own, the command is not ended by a Ctrl-C that is meant for LoadGen.
+        let spawn = Spawn(
+            arguments: arguments, redirections: [0: .null, 1: .descriptor(ends[1]), 2: .null], makesGroup: true)
         var pid: pid_t = 0
-        var argv = arguments.map { strdup($0) }
-        argv.append(nil)
-        let code = posix_spawnp(&pid, arguments[0], &actions, nil, argv, environ)
-        for argument in argv { free(argument) }
+        let code = spawn.start(arguments[0], &pid)
         close(ends[1])
         if code != 0 {
             close(ends[0])

@@ -4,6 +4,7 @@
 //
 // Each byte in the pipe is a heartbeat, a stop, or a signal to pass on. Both processes start with all signals blocked.
 import Glibc
+import ProcessLimits
 package import ServerConfig
 import UserInput
 
