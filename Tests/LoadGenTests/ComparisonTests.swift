@@ -130,13 +130,4 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
         #expect(headline.map(\.name).sorted() == ["failover", "ingest", "kv_write"])
         #expect(try command(preset).measurements().contains { $0.name == "server, 6 partitions," })
     }
-
-    @Test func anOlderBuildRunsItsSuiteInPlaceOfSamples() throws {
-        let commits = try command("commits", "A", "B", "--quick")
-        let measurements = try Sampler(sides: commits.plannedSides(), size: .quick).forOlderBuild(
-            commits.measurements())
-        #expect(measurements.flatMap(\.rows).map(\.name) == ["suite ingest", "suite kv_write", "suite failover"])
-        let line = measurements[1].commands[0].arguments
-        #expect(line.starts(with: ["suite", "quick", "--trials=1"]))
-    }
 }

@@ -111,12 +111,8 @@ package final class EmbeddedCluster {
             security = try EmbeddedSecurity(options.security, folder: options.folder + "/security")
         }
         var launch = options
-        // A namespace's address is beyond loopback. Older servers don't know the flag, and secured ones ignore it.
-        if options.network == .namespaces,
-            CommandCapture.run([serverExecutable, "--help"])?.text.contains("--insecure-listen") != false
-        {
-            launch.serverArguments.append("--insecure-listen")
-        }
+        // A namespace's address is beyond loopback. Secured servers ignore the flag.
+        if options.network == .namespaces { launch.serverArguments.append("--insecure-listen") }
         for index in 0..<options.nodes {
             var node = try EmbeddedCluster.node(index, ports, launch, network)
             if let security {

@@ -24,18 +24,16 @@ package enum ComparisonStage {
         // A wrong command line is refused before anything is built.
         _ = try command.measurements()
         let sides = try sides(command, arguments: arguments)
-        var measurements = try command.measurements(on: sides)
+        let measurements = try command.measurements(on: sides)
         var notes: [String] = []
         if command.runsOnlyMainRows {
             notes.append("--quick measures only the main rows. Leave it out for all, or choose others with --rows.")
         }
         let isOwnBuild = command.kind != .commits && command.options.loadgen == nil
-        if !isOwnBuild, !Set(sides.map(\.executable)).allSatisfy(givesSamples) {
-            guard command.kind != .run else {
-                throw .usage(
-                    "the build of --loadgen is too old for compare run; measure its server with --side '--server PATH'")
-            }
-            measurements = Sampler(sides: sides, size: command.options.size).forOlderBuild(measurements)
+        if !isOwnBuild, let old = sides.first(where: { !givesSamples($0.executable) }) {
+            throw .usage(
+                "\(old.executable) is too old for a comparison, or does not run; measure its server with "
+                    + "compare run WORKLOAD --side '--server PATH'")
         }
         let result = try measure(
             measurements, kind: command.kind, options: command.options, arguments: arguments, notes: notes)

@@ -141,15 +141,12 @@ struct StorageGroup: Sendable {
             "--num=\(keys(size))", "--key_size=\(Self.keyBytes)", "--value_size=\(valueBytes)", "--bloom_bits=10",
             "--block_size=4096", "--write_buffer_size=\(memtableBytes)", "--max_write_buffer_number=3", "--threads=1",
             "--compression_type=none", "--seed=\(seed)", "--db=\(folder)/store",
-            "--cache_size=\(quarter ?? size.cacheBytes)",
+            "--cache_size=\(quarter ?? size.cacheBytes)", "--target_file_size_base=\(tableBytes)",
+            "--max_bytes_for_level_base=\(4 * tableBytes)",
             "--disable_wal=\(hasLog ? 0 : 1)", "--sync=\(isSynced ? 1 : 0)", "--histogram=\(isTimed ? 1 : 0)",
         ]
         if isSynced || isTimed { common.append("--writes=\(isSynced ? size.syncedWrites : keys(size) * times)") }
         if isLarge { common.append("--reads=\(keys(size) / 8)") }
-        // Older builds of LoadGen don't know these two options.
-        if isLarge || !isStrata {
-            common += ["--target_file_size_base=\(tableBytes)", "--max_bytes_for_level_base=\(4 * tableBytes)"]
-        }
         let verbs = verbs.map(\.rawValue)
         guard isStrata else {
             return [

@@ -29,7 +29,7 @@ struct SampleCommand {
 
         /// The name of a workload in results.
         var name: String { words[words.count - 1] }
-        /// Whether it needs `--sample` and `--check-only`, which older builds lack.
+        /// Whether it runs servers, and writes its report with `--sample`.
         var isWorkload: Bool { self == .failover || words[0] == "run" }
     }
 
@@ -96,13 +96,6 @@ struct SampleCommand {
     }
 
     func runDisk(folder: String, seed: UInt64) throws(LoadGenError) -> DiskSample {
-        guard ChildRun.ask(side.executable, ["disk", "append", "--check-only"])?.status == 0 else {
-            // A build up to 0.17.0 writes no file. Its line has db_bench's format.
-            let output = try run(folder: folder, seed: seed)
-            return DiskSample(
-                backend: output.firstMatch(of: /io=(\w+)/).map { String($0.1) } ?? "unknown",
-                operationsPerSecond: DBBench.rates(in: output).first?.rate ?? 0)
-        }
         let file = folder + "/disk.json"
         try run(folder: folder, seed: seed, adding: ["--sample=\(file)"])
         guard let data = FileManager.default.contents(atPath: file),

@@ -17,7 +17,6 @@ extension Sampler {
         case .matrix: skipList + workloads(ofWrites: allocation) + disks + stores() + servers()
         case .commits, .aa: skipList + workloads() + disks + stores() + servers()
         case .engines: workloads() + stores(isOrdered: false) + servers()
-        // The presets above may run an older LoadGen, which does not know --headline-only.
         case .transports: workloads() + servers([.headlineOnly])
         case .security: workloads() + [suite("server,", Self.headline, [.headlineOnly])]
         case .keys: keyFeatures
@@ -36,20 +35,6 @@ extension Sampler {
         case .engines, .transports, .security: ["ingest", "kv_write", "kv_read", "failover"]
         default: ["skiplist", "ingest", "kv_write", "failover"]
         }
-    }
-
-    /// Replaces the workloads by one run of the quick suite, for a build whose `run` can't give samples.
-    func forOlderBuild(_ chosen: [Measurement]) -> [Measurement] {
-        var scenarios: [Subject] = []
-        let others = chosen.compactMap { measurement -> Measurement? in
-            guard let subject = measurement.commands.first?.subject, subject.isWorkload else { return measurement }
-            guard Self.headline.contains(subject), measurement.name == subject.name else {
-                return .untouched(measurement.name, reason: "a build is too old to measure it")
-            }
-            scenarios.append(subject)
-            return nil
-        }
-        return scenarios.isEmpty ? others : others + [suite("suite", scenarios)]
     }
 
     private func workloads(ofWrites rows: [ComparedRow] = []) -> [Measurement] {

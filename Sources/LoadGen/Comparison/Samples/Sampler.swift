@@ -169,10 +169,9 @@ struct Sampler {
     /// Measures scenarios of `LoadGen suite quick`, which ends by reading its data back after kill -9.
     func suite(_ name: String, _ scenarios: [Subject], _ options: [RunOption] = []) -> Measurement {
         let rows = ComparedRow.marked(scenarios.map { ("\(name) \($0.name)", $0 == .failover ? .latency : .rate) })
-        // Older commits don't know --security.
-        let compared = ComparedOption.allCases.filter { $0 != .security || sides.first?.changed[$0] != nil }
         let faults: RunOption = scenarios.contains(.failover) ? .trials(1) : .noFailover
-        let commands = commands(.quickSuite, [faults, .duration(size.serverSeconds)] + options, setting: compared)
+        let commands = commands(
+            .quickSuite, [faults, .duration(size.serverSeconds)] + options, setting: ComparedOption.allCases)
         return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
             try commands[side].run(folder: folder, seed: seed)
             let report = try StoredRun.read(StoredRun.only(in: folder))
