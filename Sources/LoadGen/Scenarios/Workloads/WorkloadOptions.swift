@@ -476,10 +476,7 @@ package struct WorkloadOptions: ParsableArguments {
 
     private func refuseUseless(_ options: LabOptions, variesRate: Bool) throws(LoadGenError) {
         let (hasTopics, isOpen) = (workload.isAboutTopics, rate != nil || workload.needsRate)
-        // A released search or sweep takes these with any workload.
-        let tolerated = variesRate ? ["batch", "value-size", "partitions", "clients", "trials", "no-failover"] : []
         for option in uses(options, variesRate: variesRate) where option.isGiven && !option.isOfUse {
-            guard !tolerated.contains(option.name) else { continue }
             var hint = option.name == "compression" ? ", or give it to the servers in --server-options" : ""
             if option.name == "keys", hasTopics { hint = ", or use --record-keys" }
             throw .usage(
