@@ -49,6 +49,15 @@ import Testing
         #expect(ReproduceCommand.differences(then, environment()).map { $0.prefix(14) } == ["kernel was 5.4"])
     }
 
+    @Test(arguments: [
+        ("run put --name put", "run kv_write --name put"), ("search --name get GET", "search --name get kv_read"),
+        ("run --quick e2e", "run --quick deliver"), ("suite --name put", "suite --name put"),
+    ])
+    func aStoredCommandGetsTheCurrentNameOfItsWorkload(stored: String, repeated: String) {
+        let line = ReproduceCommand.command(report(["LoadGen"] + stored.components(separatedBy: " ")))
+        #expect(line.joined(separator: " ") == "LoadGen \(repeated) --seed 71")
+    }
+
     @Test func aStoredRunIsVerified() throws {
         let results = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString).path
         defer { try? FileManager.default.removeItem(atPath: results) }

@@ -1,4 +1,4 @@
-// `run`, `search` and `sweep` take the same names, and results keep the name that was typed.
+// `run`, `search` and `sweep` take the same names.
 import ArgumentParser
 import SuiteTraits
 import Testing
@@ -27,13 +27,5 @@ import Testing
         var suite = SuitePlan(.search, seed: 1, command: [])
         let error = #expect(throws: LoadGenError.self) { try command.adjust(&suite) }
         #expect(error?.description.contains("has no use for \(option[0])") == true)
-    }
-
-    @Test func olderNamesMeanTheSame() {
-        for (older, listed) in [(Workload.put, Workload.keyWrite), (.get, .keyRead), (.e2e, .deliver)] {
-            #expect(older.summary == listed.summary && older.needsRate == listed.needsRate)
-        }
-        let others: [Workload] = [.keysE, .ingest, .replay, .skiplist, .compact, .transact, .append, .command]
-        #expect(Workload.listed.count == Workload.distinct.count + others.count)
     }
 }

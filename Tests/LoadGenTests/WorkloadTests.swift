@@ -30,20 +30,20 @@ import Testing
         #expect(timed.writeSeconds == 2 && timed.warmupSeconds == 0.5)
         #expect(timed.workload?.acks == .leader && timed.workload?.shape.records == 1)
         #expect(try plan(["fanout"]).workload?.readers == 4)
-        #expect(try plan(["e2e"]).workload?.rate == 10_000)
+        #expect(try plan(["deliver"]).workload?.rate == 10_000)
     }
 
     @Test(arguments: [
         ["kv-a", "--batch", "10"], ["produce", "--mix", "read=100"], ["consume", "--rate", "1k"],
-        ["e2e", "--readers", "2"],
-        ["kv-a", "--mix", "read=50"], ["kv-a", "--mix", "read=50,drop=50"], ["get", "--distribution", "zipf:4"],
-        ["get", "--distribution", "normal"], ["get", "--keys", "1"], ["produce", "--record-size", "4"],
+        ["deliver", "--readers", "2"],
+        ["kv-a", "--mix", "read=50"], ["kv-a", "--mix", "read=50,drop=50"], ["kv_read", "--distribution", "zipf:4"],
+        ["kv_read", "--distribution", "normal"], ["kv_read", "--keys", "1"], ["produce", "--record-size", "4"],
         ["produce", "--record-size", "1000000", "--batch", "100"], ["produce", "--rate", "fast"],
-        ["consume", "--threshold", "p99<5ms"], ["put", "--warmup", "601"], ["fanout", "--readers", "65"],
+        ["consume", "--threshold", "p99<5ms"], ["kv_write", "--warmup", "601"], ["fanout", "--readers", "65"],
         ["backlog", "--connections", "2"], ["backlog", "--protocol", "kafka", "--connections", "7"],
-        ["produce", "--value-size", "64"], ["get", "--partitions", "3"], ["get", "--trials", "2"],
-        ["get", "--no-failover"], ["skiplist", "--clients", "8"],
-        ["get", "--rate", "20", "--workers", "4"], ["kv_e", "--protocol", "resp"], ["kv_a", "--protocol", "kafka"],
+        ["produce", "--value-size", "64"], ["kv_read", "--partitions", "3"], ["kv_read", "--trials", "2"],
+        ["kv_read", "--no-failover"], ["skiplist", "--clients", "8"],
+        ["kv_read", "--rate", "20", "--workers", "4"], ["kv_e", "--protocol", "resp"], ["kv_a", "--protocol", "kafka"],
         ["produce", "--protocol", "http"], ["kv_a", "--ttl", "5s", "--protocol", "grpc"],
         ["kv_a", "--scan-length", "9"],
         ["kv_a", "--connections", "65"], ["kv_a", "--value-size", "4..99"], ["produce", "--compression", "rar"],
@@ -56,7 +56,7 @@ import Testing
     }
 
     @Test(arguments: [1, 4, 12]) func asManyBatchesAreInFlightAsThereAreClients(clients: Int) throws {
-        for line in [["produce"], ["produce", "--rate", "1k"], ["e2e"]] {
+        for line in [["produce"], ["produce", "--rate", "1k"], ["deliver"]] {
             #expect(try plan(line + ["--clients", "\(clients)"]).workload?.batchesInFlight == clients)
         }
         var ingest = IngestPlan(endpoints: [], topic: "t", warmupSeconds: 0, windowSeconds: 1, seed: 1, timestamp: 0)
@@ -114,10 +114,10 @@ import Testing
             "--warmup", "2",
         ]
         #expect(WorkloadOptions.shared(in: line) == ["--clients=8", "--quick", "--warmup", "2"])
-        let plan = try plan(["get", "--endpoints", "a:1", "--meet", "monday/3"])
+        let plan = try plan(["kv_read", "--endpoints", "a:1", "--meet", "monday/3"])
         #expect(plan.workload?.meeting?.name == "monday" && plan.workload?.meeting?.generators == 3)
         for wrong in [["--meet", "a/2"], ["--endpoints", "a:1", "--meet", "a"], ["--workers", "0"]] {
-            #expect(throws: LoadGenError.self) { try self.plan(["get"] + wrong) }
+            #expect(throws: LoadGenError.self) { try self.plan(["kv_read"] + wrong) }
         }
         #expect(MergeCommand.report(in: "t=1 kv_a\n{\n  \"a\": {}\n}\nbye") == "{\n  \"a\": {}\n}")
     }

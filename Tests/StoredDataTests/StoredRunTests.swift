@@ -81,7 +81,8 @@ import Testing
             #expect(verdict.hasPrefix("\(run.run): \(run.valid ? "valid" : "NOT VALID")\n"), "\(verdict)")
             #expect(release.isFirst || verdict.contains("checksums: all files are as written"), "\(verdict)")
             for check in run.checks { #expect(verdict.contains("\(check.check): \(check.detail)\n")) }
-            #expect(try results.loadGen("reproduce", run.run) == run.command.joined(separator: " ") + "\n")
+            let command = run.command.joined(separator: " ").replacing(" run put ", with: " run kv_write ")
+            #expect(try results.loadGen("reproduce", run.run) == command + "\n")
         }
     }
 

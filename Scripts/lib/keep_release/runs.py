@@ -20,7 +20,7 @@ def write(loadgen: pathlib.Path, work: pathlib.Path) -> pathlib.Path:
     call("suite", "quick", *SMALL, "--partitions", "1", "--trials", "1", "--name", "suite")
     if re.search(r"\bmerge\b", run([str(loadgen), "--help"], work)):
         for name in ("first", "second"):
-            call("run", "put", *SMALL, "--keys", "100", "--warmup", "0.1", "--name", name)
+            call("run", "kv_write", *SMALL, "--keys", "100", "--warmup", "0.1", "--name", name)
         call("compare", "runs", *[path.name for path in sorted((folder / "runs").iterdir())[1:]])
     if re.search(r"\btransact\b", run([str(loadgen), "run", "--help"], work)):
         call("run", "transact", "--duration", "2", "--clients", "2", "--partitions", "2", "--name", "transact",

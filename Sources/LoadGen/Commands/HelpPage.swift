@@ -54,7 +54,7 @@ struct HelpPage {
         // The discussion already lists the workloads.
         page.entries.removeAll { $0.text.hasPrefix("  <workload>") }
         let named = words.dropFirst().lazy.compactMap(Workload.init(argument:)).first
-        let workloads = named.map { [$0] } ?? Workload.listed.filter { kind == .run || $0.takesRate }
+        let workloads = named.map { [$0] } ?? Workload.allCases.filter { kind == .run || $0.takesRate }
         let useless = workloads.map { load.unusedOptions(options, of: $0, variesRate: kind != .run) }
             .map { $0.contains("endpoints") ? $0.union(LabOptions.endpointNames) : $0 }
         page.entries.removeAll { entry in useless.allSatisfy { $0.contains(entry.name ?? "") } }

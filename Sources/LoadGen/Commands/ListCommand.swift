@@ -105,7 +105,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
             Row("storage_*", "storage: " + StorageVerb.allCases.map(\.rawValue).joined(separator: " ")),
             Row("disk", "disk randread, disk append: one pattern of I/O through a backend"),
         ]
-        + Workload.listed.map { Row("run " + $0.row, $0.summary) }
+        + Workload.allCases.map { Row("run " + $0.row, $0.summary) }
 }
 
 extension ChaosFault {

@@ -5,6 +5,7 @@ import Foundation
 import Glibc
 import LabComparison
 import LabKit
+import LabScenarios
 import LoadCore
 import UserInput
 
@@ -62,7 +63,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
             throw .usage("that comparison has no command line; an earlier version made it, or it compares stored runs")
         }
         return (
-            comparison.environment, [ProgramName.loadGen] + Secrets.hidden(in: arguments),
+            comparison.environment, [ProgramName.loadGen] + Self.withCurrentWorkload(Secrets.hidden(in: arguments)),
             comparison.changes(to: environment)
         )
     }
@@ -70,7 +71,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     /// Returns the run's command line. Adds `--seed` if the run chose its seed at random.
     static func command(_ report: RunReport) -> [String] {
         let hasSeed = report.command.contains { $0 == "--seed" || $0.hasPrefix("--seed=") }
-        var line = report.command
+        var line = Array(report.command.prefix(1)) + withCurrentWorkload(Array(report.command.dropFirst()))
         if report.serverSettings != nil {
             for index in line.indices.dropFirst() {
                 if line[index - 1] == "--server-options" {
@@ -81,6 +82,17 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
             }
         }
         return line + (hasSeed ? [] : ["--seed", "\(report.seed)"])
+    }
+
+    /// Replaces the name of a workload that only stored commands have.
+    private static func withCurrentWorkload(_ arguments: [String]) -> [String] {
+        let renamed: [String: Workload] = ["e2e": .deliver, "put": .keyWrite, "get": .keyRead]
+        guard let index = ExpandedLine.indexOfWorkload(in: arguments),
+            let workload = renamed[TypedValue.word(arguments[index])]
+        else { return arguments }
+        var arguments = arguments
+        arguments[index] = workload.row
+        return arguments
     }
 
     /// Takes `--config FILE` out of the servers' flags. The file may have changed, and the run has stored its settings.

@@ -95,7 +95,7 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
             return [["suite", "main", "--no-failover"], ["run", "produce", "--batch", "1"]]
                 + [["run", "produce", "--acks", "leader"]]
                 + Workload.distinct.map { ["run", $0.rawValue] }
-                + ["100", "1024", "16384"].map { ["run", "put", "--value-size", $0] }
+                + ["100", "1024", "16384"].map { ["run", "kv_write", "--value-size", $0] }
                 + [["sweep", "kv_write"], ["sweep", "produce"], faults]
         }
     }

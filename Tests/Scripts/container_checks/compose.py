@@ -152,7 +152,7 @@ def desktop(part, engine):
         project.check_loadgen()
         project.check_clients()
         loadgen = pathlib.Path(part.server).with_name("LoadGen")
-        output([loadgen, "run", "put", "--endpoints=:9092", "--duration=1", "--keys=200", "--no-write"])
+        output([loadgen, "run", "kv_write", "--endpoints=:9092", "--duration=1", "--keys=200", "--no-write"])
         project.check_stop()
     finally:
         hosts.write_text(before)

@@ -63,5 +63,6 @@ def service(part, engine):
     for name in ("strata", "strata-loadgen"):
         expect(f"{name} has its name and a manual", f"ls /usr/share/man/man1/{name}.1.gz; {name} -h", f"USAGE: {name} ")
     expect("LoadGen finds the server",
-           "cd /var/tmp; runuser --user nobody -- strata-loadgen run put --duration 1; find Results", "report.html")
+           "cd /var/tmp; runuser --user nobody -- strata-loadgen run kv_write --duration 1; find Results",
+           "report.html")
     part.notes.append(f"{older} was upgraded to {newer}")

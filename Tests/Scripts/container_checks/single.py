@@ -42,7 +42,7 @@ def backends(part, engine):
         part.check(f"{backend} warns only if it falls back", len(warnings) == (backend == "posix"), node.log())
         results = engine.folder()
         os.chown(results, 1234, 1234)
-        workload = ["--quick"] if flags else ["run", "put", "--duration=1"]
+        workload = ["--quick"] if flags else ["run", "kv_write", "--duration=1"]
         result = engine.attempt(
             "run", "--rm", "--user=1234", f"--volume={results}:/var/lib/strata/Results", *flags,
             "--entrypoint=strata-loadgen", "strata", *workload, "--io=uring")

@@ -60,6 +60,11 @@ struct ExpandedLine {
 
     /// No workload has a point or a slash in its name, so such a word in its place is a file.
     private static func indexOfFile(in line: [String]) -> Int? {
+        indexOfWorkload(in: line).flatMap { line[$0].contains { $0 == "." || $0 == "/" } ? $0 : nil }
+    }
+
+    /// The place of the workload's name or file; nil if the command takes none.
+    static func indexOfWorkload(in line: [String]) -> Int? {
         guard let command = commands.first(where: { line.starts(with: $0) }) else { return nil }
         var index = command.count
         if line.dropFirst(index).first?.hasPrefix("-") == true {
@@ -69,6 +74,6 @@ struct ExpandedLine {
                 index += isWhole ? 1 : 2
             }
         }
-        return index < line.count && line[index].contains(where: { $0 == "." || $0 == "/" }) ? index : nil
+        return index < line.count ? index : nil
     }
 }

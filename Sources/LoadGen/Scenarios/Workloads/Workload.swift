@@ -5,62 +5,50 @@ import UserInput
 
 /// Letters are those of YCSB's core workloads.
 package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
-    case produce, consume, e2e, backlog, fanout
+    case produce, ingest, compact, transact, consume, backlog, deliver, fanout
+    case keyWrite = "kv_write"
+    case keyRead = "kv_read"
     case keysA = "kv-a"
     case keysB = "kv-b"
     case keysC = "kv-c"
     case keysD = "kv-d"
-    case keysF = "kv-f"
-    case put, get
-    // Other names of e2e, put and get. A result has the name that was typed.
-    case deliver
-    case keyWrite = "kv_write"
-    case keyRead = "kv_read"
     case keysE = "kv-e"
-    case replay
-    case ingest, skiplist, compact, transact, append, command
+    case keysF = "kv-f"
+    case replay, skiplist, append, command
 
-    /// Each workload once, under the name that help and documents use.
-    package static let listed: [Workload] = [
-        .produce, .ingest, .compact, .transact, .consume, .backlog, .deliver, .fanout, .keyWrite, .keyRead, .keysA,
-        .keysB, .keysC, .keysD, .keysE, .keysF, .replay, .skiplist, .append, .command,
-    ]
-    /// What `suite full` runs, under the names of its results. `suite main` has ingest and the skip list, scans
-    /// need servers with history, compact waits for the cleaning, and transact needs servers with transactions.
+    /// What `suite full` runs. `suite main` has ingest and the skip list, scans need servers with history, compact
+    /// waits for the cleaning, and transact needs servers with transactions.
     package static let distinct: [Workload] = allCases.filter {
-        ![.deliver, .keyWrite, .keyRead, .keysE, .ingest, .skiplist, .compact, .transact, .replay].contains($0)
-            && !$0.isSingleRequests
+        ![.keysE, .ingest, .skiplist, .compact, .transact, .replay].contains($0) && !$0.isSingleRequests
     }
 
-    package static var allValueStrings: [String] {
-        listed.map(\.row) + allCases.map(\.rawValue).filter { name in !listed.contains { $0.row == name } }
-    }
+    package static var allValueStrings: [String] { allCases.map(\.row) }
 
     /// The part of a command's help that explains the names.
     package static var help: String {
-        listed.map { "\($0.row): \($0.summary)\n" }.joined() + "e2e, put and get mean deliver, kv_write and kv_read. "
+        allCases.map { "\($0.row): \($0.summary)\n" }.joined()
             + "A file such as Workloads/ycsb-a.yaml can stand for a workload and its options."
     }
 
     /// Nil for workloads without keys.
     package var mix: KeyValueMix? {
         switch self {
-        case .produce, .ingest, .compact, .transact, .consume, .e2e, .deliver, .backlog, .fanout, .skiplist: nil
+        case .produce, .ingest, .compact, .transact, .consume, .deliver, .backlog, .fanout, .skiplist: nil
         case .append, .command: nil
         // A replay's own mix is that of its trace.
         case .keysA, .replay: KeyValueMix(read: 50, update: 50)
         case .keysB: KeyValueMix(read: 95, update: 5)
-        case .keysC, .get, .keyRead: KeyValueMix(read: 100)
+        case .keysC, .keyRead: KeyValueMix(read: 100)
         case .keysD: KeyValueMix(read: 95, insert: 5)
         case .keysE: KeyValueMix(insert: 5, scan: 95)
         case .keysF: KeyValueMix(read: 50, modify: 50)
-        case .put, .keyWrite: KeyValueMix(update: 100)
+        case .keyWrite: KeyValueMix(update: 100)
         }
     }
 
     var distribution: KeyDistribution {
         switch self {
-        case .put, .get, .keyWrite, .keyRead: .uniform
+        case .keyWrite, .keyRead: .uniform
         case .keysD: .latest(skew: KeyDistribution.usualSkew)
         default: .zipf(skew: KeyDistribution.usualSkew)
         }
@@ -68,7 +56,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
 
     /// Whether a batch is done only when readers have it. Such a workload always runs at a given rate, because a closed
     /// loop would only measure queueing time.
-    package var needsRate: Bool { self == .e2e || self == .deliver || self == .fanout }
+    package var needsRate: Bool { self == .deliver || self == .fanout }
     /// Whether a topic is filled first and then read as fast as it comes.
     package var reads: Bool { self == .consume || self == .backlog }
     package var takesRate: Bool { !reads && ![.skiplist, .transact, .replay].contains(self) && !isSingleRequests }
@@ -87,7 +75,7 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
         case .compact: "updates and tombstones of keys to a compacted topic; the last value of each key is read back"
         case .transact: "transactions over the partitions of a topic; only whole, committed ones may be read back"
         case .consume: "a filled topic, read record by record by one reader"
-        case .e2e, .deliver: "from when a batch is due until a reader that follows its partition has it"
+        case .deliver: "from when a batch is due until a reader that follows its partition has it"
         case .backlog: "a filled topic, read to its end in batches by a reader for each partition"
         case .fanout: "as deliver, until each of several readers has it"
         case .skiplist: "random puts and gets on the server's memtable, in this process"
