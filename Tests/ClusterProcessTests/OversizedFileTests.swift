@@ -12,8 +12,8 @@ extension ProcessTests {
         }
 
         /// A shell counts the bytes that its children have read.
-        @Test(arguments: ["report large.json", "merge large.json large.json"]) func noRunIsRead(command: String) throws
-        {
+        @Test(arguments: ["report large.json", "report merge large.json large.json"])
+        func noRunIsRead(command: String) throws {
             let folder = try TemporaryFolder()
             let end = try run(
                 "truncate -s 1T large.json; LoadGen \(command); sed -n 's/rchar: //p' /proc/$$/io; true",

@@ -78,16 +78,16 @@ import Testing
     }
 
     @Test(arguments: [["trend"], ["verify", "r"], ["reproduce", "r"], ["merge", "a", "b"]])
-    func aCommandBelowReportKeepsItsOldName(line: [String]) throws {
-        #expect(ReportCommand.normalise(["report"] + line) == line && ReportCommand.normalise(line) == line)
-        #expect(ReportCommand.normalise(["help", "report", line[0]]) == ["help", line[0]])
-        #expect(type(of: try LoadGenCommand.parseSubcommand(line))._commandName == line[0])
-        #expect(ReportCommand.normalise(["report", "r", line[0]]) == ["report", "r", line[0]])
+    func aCommandBelowReportIsNotTakenForARun(line: [String]) throws {
+        #expect(type(of: try LoadGenCommand.parseAsRoot(["report"] + line))._commandName == line[0])
+        let pages = try LoadGenCommand.parseAsRoot(["report", "r", line[0], "--svg"]) as? ReportCommand
+        #expect(pages?.runs == ["r", line[0]] && pages?.svg == true)
     }
 
     @Test(arguments: [
         ("serach kv_a", "'serach' is not a command; did you mean 'search'?"),
         ("kv_a", "'kv_a' is not a command; did you mean 'run kv_a'?"),
+        ("merge a b", "'merge' is not a command; did you mean 'report merge'?"),
         ("xyzzy", "'xyzzy' is not a command; 'LoadGen --help' lists them"),
         ("--endpoint :1", "unknown option '--endpoint'; did you mean '--endpoints'?"),
         ("run --durration 2 kv_a", "unknown option '--durration'; did you mean '--duration'?"),

@@ -1,4 +1,4 @@
-// What `LoadGen selftest` checks within 5 % in real time, checked exactly in simulated time: the loops report the
+// What the self-test checks within 5 % in real time, checked exactly in simulated time: the loops report the
 // response times and rates that follow from a server's script.
 import LabKit
 import SuiteTraits

@@ -188,7 +188,7 @@ extension SimulatedServers {
         try self.init(Script(answer: answer))
     }
 
-    /// One server that follows a script of `LoadGen selftest`.
+    /// One server that follows a script of the self-test.
     convenience init(following script: ServerScript) throws {
         try self.init(Script(answerTime: { script.answerTime($0.time, previous: $0.previousAnswer, epoch: 0) }))
     }

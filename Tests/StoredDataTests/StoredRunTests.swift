@@ -77,12 +77,12 @@ import Testing
     func verifyAndReproduceFindTheRunAsItWas(release: KeptRelease) throws {
         let results = try Results(release)
         for run in results.runs {
-            let verdict = try results.loadGen("verify", run.run)
+            let verdict = try results.loadGen("report", "verify", run.run)
             #expect(verdict.hasPrefix("\(run.run): \(run.valid ? "valid" : "NOT VALID")\n"), "\(verdict)")
             #expect(release.isFirst || verdict.contains("checksums: all files are as written"), "\(verdict)")
             for check in run.checks { #expect(verdict.contains("\(check.check): \(check.detail)\n")) }
             let command = run.command.joined(separator: " ").replacing(" run put ", with: " run kv_write ")
-            #expect(try results.loadGen("reproduce", run.run) == command + "\n")
+            #expect(try results.loadGen("report", "reproduce", run.run) == command + "\n")
         }
     }
 
@@ -115,7 +115,7 @@ import Testing
         #expect(try history == nil || results.text("history.ndjson") == history)
         for run in results.runs { #expect(try results.text("index.html").contains(run.run)) }
         let valid = results.runs.count(where: \.valid)
-        #expect(try results.loadGen("trend") == "no change in \(valid) valid run\(valid == 1 ? "" : "s")\n")
+        #expect(try results.loadGen("report", "trend") == "no change in \(valid) valid run\(valid == 1 ? "" : "s")\n")
     }
 
     /// Each suite is compared with that of the last release, and so with another format or with itself.
@@ -154,7 +154,7 @@ import Testing
         let results = try Results(release)
         let parts = results.runs.filter { ["first", "second"].contains($0.name) }
         try #require(parts.count == 2)
-        try results.loadGen("merge", parts[0].run, parts[1].run, "--name", "merged")
+        try results.loadGen("report", "merge", parts[0].run, parts[1].run, "--name", "merged")
         let name = try #require(results.list("runs").first { $0.contains("merged") })
         let merged: Run = try results.decode("runs/\(name)/run.json")
         let sums = zip(parts[0].scenarios, parts[1].scenarios).map { $0.counts.merging($1.counts, uniquingKeysWith: +) }
@@ -171,9 +171,9 @@ import Testing
                 .write(toFile: path, atomically: false, encoding: .utf8)
             return path
         }
-        #expect(try results.loadGen("merge", first.run, copy(second), "--no-write").contains("2 generators"))
+        #expect(try results.loadGen("report", "merge", first.run, copy(second), "--no-write").contains("2 generators"))
         let twice = try Program.run(
-            Program.loadGen, ["merge", first.run, copy(first), "--results", "."], folder: results.folder.path)
+            Program.loadGen, ["report", "merge", first.run, copy(first), "--results", "."], folder: results.folder.path)
         #expect(twice.status == 2 && twice.errors.contains("a run is named twice"), "\(twice.errors)")
     }
 }

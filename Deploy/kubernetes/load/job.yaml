@@ -1,5 +1,5 @@
 # Four load generators that begin together, each with keys of its own: one alone may be slower than the nodes. Each pod
-# prints its results as JSON, and `LoadGen merge` combines them into one run.
+# prints its results as JSON, and `LoadGen report merge` combines them into one run.
 apiVersion: batch/v1
 kind: Job
 metadata:

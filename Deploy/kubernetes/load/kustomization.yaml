@@ -4,7 +4,7 @@
 #     for pod in $(kubectl get pods --namespace strata --selector job-name=strata-load --output name); do
 #         kubectl logs --namespace strata $pod >${pod#pod/}.log
 #     done
-#     strata-loadgen merge strata-load-*.log
+#     strata-loadgen report merge strata-load-*.log
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources: [job.yaml]

@@ -70,11 +70,11 @@ struct ListCommand: ParsableCommand, DirectCommand {
 
     private static var commands: [Row] {
         let all = LoadGenCommand.configuration.subcommands.filter { $0 != GroupMemberCommand.self }
-        return all.map { command in
-            let isBelowReport = ReportCommand.verbs.contains { $0 == command }
-            let name = command == SelfTestCommand.self ? "doctor --selftest" : command._commandName
-            return Row((isBelowReport ? "report " : "") + name, command.configuration.abstract)
-        }.sorted { $0.name < $1.name }
+        let ofReport = ReportCommands.configuration.subcommands.filter { $0 != ReportCommand.self }
+        let rows =
+            all.map { Row($0._commandName, $0.configuration.abstract) }
+            + ofReport.map { Row("report " + $0._commandName, $0.configuration.abstract) }
+        return rows.sorted { $0.name < $1.name }
     }
 
     /// Returns the row for the option that a comparison varies.

@@ -37,12 +37,12 @@ struct LoadGenCommand: ParsableCommand {
               130  interrupted
             """,
         version: RunEnvironment.version,
-        subcommands: unlisted + ReportCommand.verbs + [SelfTestCommand.self, GroupMemberCommand.self],
+        subcommands: unlisted + [GroupMemberCommand.self],
         groupedSubcommands: [
             CommandGroup(
                 name: "Main",
                 subcommands: [
-                    SuiteCommand.self, RunCommand.self, SearchCommand.self, CompareCommand.self, ReportCommand.self,
+                    SuiteCommand.self, RunCommand.self, SearchCommand.self, CompareCommand.self, ReportCommands.self,
                 ]),
             CommandGroup(
                 name: "Further",

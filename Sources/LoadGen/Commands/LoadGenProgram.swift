@@ -17,7 +17,7 @@ package enum LoadGenProgram {
             StandardError.write("\(ProgramName.loadGen): \(problem)\n")
             exit(ExitStatus.usage.rawValue)
         }
-        let arguments = RunCommand.normalise(ReportCommand.normalise(Array(CommandLine.arguments.dropFirst())))
+        let arguments = RunCommand.normalise(Array(CommandLine.arguments.dropFirst()))
         exit(run(SingleDash.normalise(arguments, for: LoadGenCommand.self)).rawValue)
     }
 

@@ -1,4 +1,4 @@
-// `LoadGen merge`: runs of several generators, on one machine or on many, as one run.
+// `LoadGen report merge`: runs of several generators, on one machine or on many, as one run.
 import ArgumentParser
 import Base
 import CommandOptions
@@ -14,8 +14,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         discussion: """
             Histograms are merged, never percentiles. Generators begin together with `run … --meet NAME/COUNT`; the \
             result says whether they did, and how far their clocks were apart.
-            """,
-        shouldDisplay: false)
+            """)
 
     @Argument(help: "Runs: ids, folders, paths of run.json, or files with what `run --json` printed.")
     var runs: [String]

@@ -8,32 +8,25 @@ import LabKit
 import LoadCore
 import UserInput
 
-struct ReportCommand: ParsableCommand, DirectCommand {
+struct ReportCommands: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "report",
         abstract: "Regenerates the reports of stored runs. Subcommands: trend, verify, reproduce and merge.",
+        discussion: ReportCommand.configuration.discussion + " 'report pages --help' lists the options, such as --svg.",
+        subcommands: [
+            ReportCommand.self, TrendCommand.self, VerifyCommand.self, ReproduceCommand.self, MergeCommand.self,
+        ], defaultSubcommand: ReportCommand.self)
+}
+
+struct ReportCommand: ParsableCommand, DirectCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "pages", abstract: "Regenerates the pages and files of stored runs and comparisons.",
         discussion: """
             Without arguments, it writes each missing report.html in the results folder, and an index.html of all \
             runs. With one run, it regenerates that run's files from its run.json. With two runs, it shows them side \
             by side in pair.html. With a stored comparison, it regenerates its page. Name a run by its id, its folder, \
             or the path of its run.json.
-
-            \(verbs.map { "report \($0._commandName): \($0.configuration.abstract)" }.joined(separator: "\n"))
             """)
-
-    /// The subcommands of `report`. The parser would mistake their names for runs, so they are hidden root commands.
-    static let verbs: [any ParsableCommand.Type] = [
-        TrendCommand.self, VerifyCommand.self, ReproduceCommand.self, MergeCommand.self,
-    ]
-
-    /// Rewrites `report trend …` as `trend …`, also after `help`.
-    static func normalise(_ arguments: [String]) -> [String] {
-        let index = arguments.first == "help" ? 1 : 0
-        guard verbs.contains(where: { arguments.dropFirst(index).starts(with: [_commandName, $0._commandName]) }) else {
-            return arguments
-        }
-        return Array(arguments[..<index] + arguments[(index + 1)...])
-    }
 
     @Argument(help: "Runs, or a comparison.")
     var runs: [String] = []

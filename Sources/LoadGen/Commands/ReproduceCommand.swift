@@ -1,4 +1,5 @@
-// `LoadGen reproduce`: prints or runs a stored run's command line with its seed, and lists changes in the environment.
+// `LoadGen report reproduce`: prints or runs a stored run's command line with its seed, and lists changes in the
+// environment.
 import ArgumentParser
 import CommandOptions
 import Foundation
@@ -14,8 +15,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
         commandName: "reproduce",
         abstract:
             "Prints or runs the command that repeats a stored run or comparison, and lists how this setup differs.",
-        discussion: "Afterwards `\(ProgramName.loadGen) compare runs OLD NEW` compares the two runs.",
-        shouldDisplay: false)
+        discussion: "Afterwards `\(ProgramName.loadGen) compare runs OLD NEW` compares the two runs.")
 
     @Argument(help: "A run or a comparison: its id, its folder, or its JSON file.")
     var stored: String

@@ -1,4 +1,4 @@
-// `LoadGen trend`: finds the runs at which a metric shifted to a new level. Reads the history only.
+// `LoadGen report trend`: finds the runs at which a metric shifted to a new level. Reads the history only.
 import ArgumentParser
 import CommandOptions
 import LabKit
@@ -11,8 +11,7 @@ struct TrendCommand: ParsableCommand, DirectCommand {
         discussion: """
             Compares valid runs of the results folder that have the same suite, configuration and host. A change is \
             found only with four runs after it. Docs/Internals/Lab.md describes the method.
-            """,
-        shouldDisplay: false)
+            """)
 
     @Argument(help: "A part of the measures' names, such as kv_write or service_p50 (default: rates, p99 and gaps).")
     var metric: String?

@@ -24,6 +24,9 @@ enum TypingSlip {
         if Workload(argument: word) != nil || word.contains(".") {
             return "did you mean \(TypedValue.quoted("run " + word))?"
         }
+        if DeclaredCommand(ReportCommands.self).subcommand(named: word) != nil {
+            return "did you mean 'report \(word)'?"
+        }
         let names =
             LoadGenCommand.configuration.subcommands.map { $0._commandName } + SuiteCommand.Name.allValueStrings
         return NearestName.of(word, in: names).map { "did you mean '\($0)'?" }

@@ -1,4 +1,4 @@
-// `LoadGen verify`: checks the files and numbers of a stored run. It starts no server and changes nothing.
+// `LoadGen report verify`: checks the files and numbers of a stored run. It starts no server and changes nothing.
 import ArgumentParser
 import CommandOptions
 import Foundation
@@ -13,8 +13,7 @@ struct VerifyCommand: ParsableCommand, DirectCommand {
         discussion: """
             Exits with 1 if the run's files were changed or its numbers are inconsistent. Otherwise it exits as the \
             run itself did: for example with 3 if data was lost, or with 4 under --strict if the run is not valid.
-            """,
-        shouldDisplay: false)
+            """)
 
     @Argument(help: "A run: its id, its folder, or the path of a run.json.")
     var run: String

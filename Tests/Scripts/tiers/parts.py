@@ -24,7 +24,7 @@ def parts(programs: str) -> dict[str, list[Job]]:
 
     found: dict[str, Sequence[Job]] = {
         "timing": [
-            Job("LoadGen selftest", Lane.ALONE, f"{folder}/LoadGen selftest"),
+            Job("LoadGen selftest", Lane.ALONE, f"{folder}/LoadGen doctor --selftest"),
             tests("TimeBoundTests", Lane.ALONE, r"^TimeBoundTests\.", suite, variables=given),
             # The README's first command, and its report in front of Prometheus's own checker.
             Job("LoadGen --quick", Lane.ALONE, f"""

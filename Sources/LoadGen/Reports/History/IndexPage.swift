@@ -7,7 +7,7 @@ public enum IndexPage {
     private static let rowsMax = 500
     /// The maximum number of runs in a trend figure.
     private static let trendMax = 200
-    /// Older changes are in `LoadGen trend`.
+    /// Older changes are in `LoadGen report trend`.
     private static let changesMax = 50
 
     /// Returns the HTML page for `entries`, which are ordered oldest first.

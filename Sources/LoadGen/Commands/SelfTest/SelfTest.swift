@@ -1,22 +1,10 @@
-// `LoadGen selftest`: checks that LoadGen measures correctly. It needs only a Server in LoadGen's folder, and prints
-// one line for each check.
-import ArgumentParser
+// `LoadGen doctor --selftest`: checks that LoadGen measures correctly. It needs only a Server in LoadGen's folder, and
+// prints one line for each check.
 import Base
 import Foundation
 import LabCluster
 import LabKit
 import LoadCore
-
-struct SelfTestCommand: ParsableCommand, DirectCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "selftest",
-        abstract: "Tests LoadGen itself, against mock servers that stall, fall behind and lose data.",
-        shouldDisplay: false)
-
-    func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        try SelfTest.run()
-    }
-}
 
 /// The result of one check.
 struct SelfTestVerdict: Hashable {
