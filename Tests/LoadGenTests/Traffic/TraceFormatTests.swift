@@ -45,12 +45,12 @@ struct TraceFile {
     @Test(arguments: [
         "0,set,a,10,60\n0.25,get,a\n1.5,del,\"b,c\"",
         "date,type,time,op,key,size,ttl\n2026-01-31,x,0,set,a,10,60\n2026-01-31,x,0.25,get,a\n,,1.5,del,\"b,c\"",
-        "date,ts_ms,op,key,size,ttl\n2026-01-31,0,set,a,10,60\n2026-01-31,250,get,a\n2026-01-31,1500,del,\"b,c\"",
+        "date,time_ms,op,key,size,ttl\n2026-01-31,0,set,a,10,60\n2026-01-31,250,get,a\n2026-01-31,1500,del,\"b,c\"",
         "\u{feff}Time,Op,Key,Size,TTL\r\n0,SET,a,10,60\r\n0.25,GET,a,,\r\n\r\n1.5,DELETE,\"b,c\",,\r\n,,,,\r\n",
-        "sep=;\nMy trace\nkey;ttl;value size;command;timestamp\na;60;10;put;7,00\na;;;read;7,25\nb,c;;;remove;8,5\n",
-        "# today\rtime_ms\top\tkey\tbytes\tttl\r0\tset\ta\t10.0\t60\r250\tget\ta\r# later\r1.5E+03\tdel\tb,c\r",
-        "ts, op, key, value, ttl\n1700000000000, set, a, 0123456789, 60\n1700000000250, get, a\n"
-            + "ts, op, key, value, ttl\n1700000001500, del, \"b,c\", , -1\n",
+        "sep=;\nkey;ttl;size;op;time\na;60;10;put;7,00\na;;;read;7,25\nb,c;;;remove;8,5\n",
+        "# today\rtime_ms;op;key;size;ttl\r0;set;a;10.0;60\r250;get;a\r# later\r1.5E+03;del;b,c\r",
+        "time, op, key, value, ttl\n1700000000000, set, a, 0123456789, 60\n1700000000250, get, a\n"
+            + "time, op, key, value, ttl\n1700000001500, del, \"b,c\", , -1\n",
         "time,op,key,size,ttl\n2026-01-31T12:00:00Z,set,a,10,60\n2026-01-31T12:00:00.250Z,get,a\n"
             + "2026-01-31T12:00:01.5Z,del,\"b,c\"\n",
     ])
@@ -119,6 +119,8 @@ struct TraceFile {
         ("OK\n1.0 [0 lua] \"get\" \"a\n1.1 [0 lua] \"get\" \"a\"\n", ":2: word 2 lacks"),
         ("OK\n1.0 [0 lua] \"set\" \"a\"\n", ":2: SET lacks"), ("\nDear diary\n0,get,a\n", ":2: this is not a line"),
         ("0,get,a\n#N/A,get,a\n", ":2: '#N/A' is not"), ("0,get,a\n1.7E+09,get,a\n", ":2: '1.7E+09' is not"),
+        ("0\tget\ta\n", "needs commas or semicolons"), ("time,cmd,key\n0,get,a\n", "names 'op' and 'key'"),
+        ("ts,op,key\n0,get,a\n", "has no column 'time'"), ("0,get,a\n1969-01-01T00:00:00Z,get,a\n", ":2: '1969"),
         ("", " has no read"), ("1.0 [0 lua] \"hset\" \"a\"\n", "only HSET"), ("op,key\nget,a\n", "--speed max"),
     ])
     func aBadLineIsNamed(text: String, expected: String) throws {

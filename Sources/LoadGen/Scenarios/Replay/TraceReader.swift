@@ -28,8 +28,6 @@ final class TraceReader {
     static let keyBytesMax: Int = 1024
     /// How far a line's time may go back. A trace that goes back further is refused, because it is not sorted by time.
     private static let disorderNanosecondsMax: UInt64 = 10_000_000_000
-    /// A title of at most this many lines may precede the header.
-    private static let titleLinesMax: Int = 10
     /// The most command names that are counted separately. Further names are counted as `other`.
     private static let namesMax: Int = 32
 
@@ -38,8 +36,6 @@ final class TraceReader {
     private let lines: TraceLines
     private let limit: UInt64
     private var table: TraceTable?
-    /// Lines before the format was known: the first one's number, and how many.
-    private var title: (line: Int, count: Int)?
     private var times: (first: UInt64, latest: UInt64)?
     private var pending: ArraySlice<TraceOperation> = []
 
@@ -54,12 +50,8 @@ final class TraceReader {
         while pending.isEmpty, !findings.isCut {
             let parsed = try lines.next { line in Result { () throws(InputError) in try command(line) } }
             switch parsed {
-            case nil:
-                if let title, table == nil { throw unknownFormat(at: title.line) }
-                return nil
-            case .success(let command)?:
-                if let title, table == nil, title.count > Self.titleLinesMax { throw unknownFormat(at: title.line) }
-                if let command { try add(command) }
+            case nil: return nil
+            case .success(let command)?: if let command { try add(command) }
             case .failure(let error)?:
                 // A recording often ends in the middle of a line.
                 guard lines.isUnfinished, findings.format == .monitor else { throw failure("\(error)") }
@@ -72,17 +64,15 @@ final class TraceReader {
     private func command(_ line: UnsafeRawBufferPointer) throws(InputError) -> TraceCommand? {
         guard let first = line.first(where: { $0 != 32 && $0 != 9 }) else { return nil }
         if table == nil, findings.format != .monitor {
-            if title == nil, MonitorLine.isOne(line) {
+            // Excel names its separator in a first line.
+            if first == UInt8(ascii: "#") || line.starts(with: "sep=".utf8) { return nil }
+            if MonitorLine.isOne(line) {
                 findings.format = .monitor
-            } else if let found = TraceTable(firstLine: line), found.hasHeader || title == nil {
+            } else {
+                let found = try TraceTable(firstLine: line)
                 table = found
                 (findings.format, findings.ignoredColumns) = (found.isTwitter ? .twitter : .csv, found.ignored)
                 if found.hasHeader { return nil }
-            } else {
-                // Excel names its separator in a first line.
-                let isRemark = first == UInt8(ascii: "#") || line.starts(with: "sep=".utf8)
-                if !isRemark { title = (title?.line ?? lines.number, (title?.count ?? 0) + 1) }
-                return nil
             }
         }
         // A spreadsheet's #N/A is no comment, and neither is a key that begins with that sign.
@@ -123,10 +113,4 @@ final class TraceReader {
     }
 
     private func failure(_ reason: String) -> LoadGenError { .usage("\(path):\(lines.number): \(reason)") }
-
-    private func unknownFormat(at line: Int) -> LoadGenError {
-        .usage(
-            "\(path):\(line): this is not a line of Redis's MONITOR, of Twitter's cache traces, or of a CSV with the "
-                + "columns time,op,key,size,ttl")
-    }
 }

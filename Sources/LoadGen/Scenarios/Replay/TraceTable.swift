@@ -6,18 +6,11 @@ struct TraceTable {
         case time, operation, key, keySize, size, value, ttl
     }
 
-    /// If a header has two names of one column, the one that comes first here wins.
-    private static let names: [(Column, String)] = [
-        (.time, "time timestamp ts t seconds date datetime"), (.operation, "op operation command cmd type method"),
-        (.key, "key anonymizedkey"), (.keySize, "keysize"),
-        (.size, "size valuesize bytes valuebytes sizebytes valuelength length"), (.value, "value"),
-        (.ttl, "ttl ttls ttlseconds expiry"),
+    private static let names: [String: Column] = [
+        "time": .time, "op": .operation, "key": .key, "size": .size, "value": .value, "ttl": .ttl,
     ]
-    /// The endings of a time column's name, with the nanoseconds of their unit.
-    private static let units: [String: UInt64] = [
-        "s": 1_000_000_000, "sec": 1_000_000_000, "seconds": 1_000_000_000, "ms": 1_000_000, "us": 1000, "µs": 1000,
-        "ns": 1,
-    ]
+    /// The names of a time column that state its unit, with the nanoseconds of that unit.
+    private static let units: [String: UInt64] = ["time_ms": 1_000_000, "time_us": 1000, "time_ns": 1]
     private static let twitter: [Column: Int] = [.time: 0, .key: 1, .keySize: 2, .size: 3, .operation: 5, .ttl: 6]
     private static let plain: [Column: Int] = [.time: 0, .operation: 1, .key: 2, .size: 3, .ttl: 4]
     private static let quote: UInt8 = UInt8(ascii: "\"")
@@ -35,34 +28,35 @@ struct TraceTable {
     /// In Twitter's traces, a read of size 0 was a miss.
     var isTwitter: Bool { places[.keySize] != nil }
 
-    /// Nil unless the line is a header, or the first row of a table without one.
-    init?(firstLine line: UnsafeRawBufferPointer) {
-        for separator in ",;\t|".utf8 {
-            guard let fields = try? Self.fields(line, separator), fields.count > 1 else { continue }
+    /// - Throws: unless the line is a header, or the first row of a table without one.
+    init(firstLine line: UnsafeRawBufferPointer) throws(InputError) {
+        let separators = ",;".utf8.filter(line.contains)
+        for separator in separators {
+            guard let fields = try? Self.fields(line, separator) else { continue }
             if let table = TraceTable(header: fields, separator) ?? TraceTable(row: fields, separator) {
                 self = table
                 return
             }
         }
-        return nil
+        throw InputError(
+            "this is not a line of Redis's MONITOR or of Twitter's cache traces, and "
+                + (separators.isEmpty
+                    ? "a CSV needs commas or semicolons between its columns"
+                    : "a CSV begins with a row of time,op,key,size,ttl, or with a header that names 'op' and 'key'"))
     }
 
     private init?(header fields: [[UInt8]], _ separator: UInt8) {
         (hasHeader, self.separator, width) = (true, separator, fields.count)
-        let texts = fields.map { String(decoding: $0, as: UTF8.self) }
-        let header = texts.map { $0.lowercased().filter(\.isLetter) }
-        for (column, names) in Self.names {
-            places[column] = names.split(separator: " ").compactMap { header.firstIndex(of: String($0)) }.first
-        }
-        // A time with a unit says more than one without.
-        for (place, name) in header.enumerated() where unitNanoseconds == nil {
-            for stem in ["time", "timestamp", "ts"] where name.hasPrefix(stem) {
-                guard let unit = Self.units[String(name.dropFirst(stem.count))] else { continue }
-                (places[.time], unitNanoseconds) = (place, unit)
+        for (place, field) in fields.enumerated() where !field.isEmpty {
+            let text = String(decoding: field, as: UTF8.self)
+            let unit = Self.units[text.lowercased()]
+            guard let column = unit == nil ? Self.names[text.lowercased()] : .time, places[column] == nil else {
+                ignored.append(text)
+                continue
             }
+            places[column] = place
+            if column == .time { unitNanoseconds = unit }
         }
-        let used = Set(places.values)
-        ignored = texts.indices.filter { !used.contains($0) && !texts[$0].isEmpty }.map { texts[$0] }
         guard places[.key] != nil, places[.operation] != nil else { return nil }
     }
 
@@ -78,7 +72,7 @@ struct TraceTable {
 
     /// - Returns: nil for a row of empty fields, and for a repeated header.
     mutating func command(_ line: UnsafeRawBufferPointer) throws(InputError) -> TraceCommand? {
-        let isRaw = isTwitter && !hasHeader && line.first != Self.quote
+        let isRaw = isTwitter && line.first != Self.quote
         var fields = try Self.fields(line, separator, hasQuotes: !isRaw)
         while fields.count > width, fields.last?.isEmpty == true { fields.removeLast() }
         guard fields.contains(where: { !$0.isEmpty }) else { return nil }
@@ -143,7 +137,7 @@ struct TraceTable {
             if (0..<1e6).contains(number) { return UInt64((number * Double(unit)).rounded()) }
         } else if field.dropFirst().contains(UInt8(ascii: "-")) || field.contains(UInt8(ascii: "/")) {
             let milliseconds = try TypedValue.timestamp(text)
-            if milliseconds < Int64.max / 1_000_000 { return UInt64(milliseconds) * 1_000_000 }
+            if (0..<Int64.max / 1_000_000).contains(milliseconds) { return UInt64(milliseconds) * 1_000_000 }
         }
         throw Self.wrong(field, "a time, such as 12.5 or 2026-01-31T12:00:00Z")
     }
@@ -158,7 +152,7 @@ struct TraceTable {
     {
         var (fields, place): ([[UInt8]], Int) = ([], 0)
         fields.reserveCapacity(8)
-        func isSpace(_ byte: UInt8) -> Bool { byte == 32 || (byte == 9 && separator != 9) }
+        func isSpace(_ byte: UInt8) -> Bool { byte == 32 || byte == 9 }
         repeat {
             while place < line.count, isSpace(line[place]) { place += 1 }
             var field: [UInt8] = []
