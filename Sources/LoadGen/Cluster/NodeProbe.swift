@@ -13,7 +13,6 @@ package struct NodeReport: Decodable, Hashable, Sendable {
     package var state: String
     package var term: UInt64
     var commitIndex: UInt64
-    var logLength: UInt64
     package var leader: String
     var isLeader: Bool
 }
