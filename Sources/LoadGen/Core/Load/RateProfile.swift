@@ -68,7 +68,8 @@ package struct RateProfile: Hashable, Sendable {
         return RatePhase(seconds: seconds, from: from, to: to)
     }
 
-    package var seconds: Double { phases.reduce(0) { $0 + $1.seconds } }
+    /// Rounded to nanoseconds, so that the sum of phases that fill an hour is not more than an hour.
+    package var seconds: Double { (phases.reduce(0) { $0 + $1.seconds } * 1e9).rounded() / 1e9 }
     package var meanPerSecond: Double { phases.reduce(0) { $0 + $1.operations } / seconds }
     /// The rate of the warm-up.
     package var firstPerSecond: Double { phases[0].fromPerSecond }
