@@ -32,7 +32,13 @@ struct TraceTable {
     init(firstLine line: UnsafeRawBufferPointer) throws(InputError) {
         let separators = ",;".utf8.filter(line.contains)
         for separator in separators {
-            guard let fields = try? Self.fields(line, separator) else { continue }
+            let fields: [[UInt8]]
+            do {
+                fields = try Self.fields(line, separator)
+            } catch {
+                // A quote that is never closed may be part of one of Twitter's keys.
+                fields = try Self.fields(line, separator, hasQuotes: false)
+            }
             if let table = TraceTable(header: fields, separator) ?? TraceTable(row: fields, separator) {
                 self = table
                 return
