@@ -45,6 +45,8 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         throw LoadGenError.usage("the host name '\(host)' can't be resolved to an address; check its spelling")
     }
 
+    /// NIO's resolver can't be asked for a family. For `localhost` it may give `::1`, where a default server does not
+    /// listen.
     private static func resolve(_ host: String, port: UInt16, family: Int32) -> [UInt8]? {
         var hints = addrinfo()
         hints.ai_family = family
