@@ -84,7 +84,7 @@ final class ConfirmedReads {
         if let order = client.readOrder { return together { resume(client, in: order) } }
         guard let reads = withoutCapacity.removeValue(forKey: ObjectIdentifier(client)) else { return }
         open.setAside(-reads.count)
-        let now = MonotonicClock.now()
+        let now = open.now()
         for (var read, key) in reads {
             read.deadline = now + read.request.timeout
             serve(read, key: key)
@@ -99,7 +99,7 @@ final class ConfirmedReads {
             open.setAside(-reads.count)
             return reads.forEach(open.abandon)
         }
-        let now = MonotonicClock.now()
+        let now = open.now()
         while let waiter = order.dequeue(tag, now: now) {
             open.setAside(-1)
             if waiter.read.deadline < now {
@@ -220,8 +220,8 @@ final class ConfirmedReads {
             }
             finishEvaluation(of: client)
         }
-        let deadline = read.deadline
-        store.read(request, unless: { MonotonicClock.now() >= deadline }, completion: done)
+        let (deadline, now) = (read.deadline, open.now)
+        store.read(request, unless: { now() >= deadline }, completion: done)
     }
 
     private func finishEvaluation(of client: any KeyClient) {

@@ -36,7 +36,7 @@ package final class KeyDispatcher {
     private var sparePasses: [WritePass] = []
     /// The sum of the writers' times of arrival, whose mean goes to the metrics. An integer would overflow.
     private var arrivalSum: Double = 0
-    private var chains: WriteChains = WriteChains()
+    private var chains: WriteChains
     private let places: AnswerPlaces
     private lazy var large: LargeWrites = LargeWrites(open, places: places) { [weak self] in self?.resume($0) }
     /// The reads of this pass, by their consistency. Nearly always they all have the same.
@@ -46,14 +46,15 @@ package final class KeyDispatcher {
 
     init(
         on loop: any EventLoop, timer: WriteStageMetrics?, output: OutputBudget, places: AnswerPlaces,
-        maySync: Bool, store: @escaping RequestLayer.Store
+        maySync: Bool, now: @escaping @Sendable () -> UInt64, store: @escaping RequestLayer.Store
     ) {
         traffic = PassTraffic(maySync: maySync)
         self.places = places
         self.loop = loop
         self.timer = timer
         findStore = store
-        open = OpenRequests(on: loop, output: output)
+        chains = WriteChains(seed: now())
+        open = OpenRequests(on: loop, output: output, now: now)
         users = UsersWait(open)
         pass = WritePass(of: open)
     }
@@ -321,12 +322,12 @@ package final class KeyDispatcher {
     }
 
     private func resumeWaiters(of order: WriteOrder, _ store: any KeyValueBatchService) {
-        while let waiter = order.dequeue(now: MonotonicClock.now), resume(waiter, in: order, store) {}
+        while let waiter = order.dequeue(now: open.now), resume(waiter, in: order, store) {}
     }
 
     /// Returns false if the write waits again.
     private func resume(_ waiter: WriteOrder.Waiter, in order: WriteOrder?, _ store: any KeyValueBatchService) -> Bool {
-        guard waiter.open.deadline > MonotonicClock.now() else {
+        guard waiter.open.deadline > open.now() else {
             // The write was not applied, so its client may try again, as after a read.
             open.answer(waiter.open, with: .failed(PendingRequests.Kind.read.timeout))
             return true

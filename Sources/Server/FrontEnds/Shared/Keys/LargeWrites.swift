@@ -173,7 +173,7 @@ final class LargeWrites {
     private func scheduleSweep() {
         guard !exchange(&isSweepDue, with: true) else { return }
         open.loop.assumeIsolated().scheduleTask(in: .milliseconds(PendingRequests.sweepMilliseconds)) { [self] in
-            open.deliver { sweep(now: MonotonicClock.now()) }
+            open.deliver { sweep(now: open.now()) }
             isSweepDue = false
             if !waiting.isEmpty { scheduleSweep() }
         }

@@ -135,6 +135,8 @@ final class OpenRequests {
 
     let loop: any EventLoop
     let output: OutputBudget
+    /// The clock of all deadlines. The layer must read no other, or a simulated run could not be repeated.
+    let now: @Sendable () -> UInt64
     private(set) lazy var mailbox = Mailbox(of: self, on: loop)
     private var count = 0
     private var batches: DeadlineTable<RequestBatch> = DeadlineTable()
@@ -152,7 +154,9 @@ final class OpenRequests {
     )
     private var isTallying: Bool = false
 
-    init(on loop: any EventLoop, output: OutputBudget) { (self.loop, self.output) = (loop, output) }
+    init(on loop: any EventLoop, output: OutputBudget, now: @escaping @Sendable () -> UInt64) {
+        (self.loop, self.output, self.now) = (loop, output, now)
+    }
 
     /// Nil if there are too many requests; the request is answered then.
     @inline(__always)  // A call would copy the request.
@@ -269,7 +273,7 @@ final class OpenRequests {
     private func scheduleSweep() {
         guard batches.claimSweep() else { return }
         loop.assumeIsolated().scheduleTask(in: .milliseconds(PendingRequests.sweepMilliseconds)) {
-            self.sweep(now: MonotonicClock.now())
+            self.sweep(now: self.now())
         }
     }
 

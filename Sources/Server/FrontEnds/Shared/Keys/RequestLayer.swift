@@ -1,5 +1,6 @@
 // The one way from every front end to the keys. Each event loop has its own ``KeyDispatcher``, so that a request takes
 // no lock of the layer. Docs/Internals/Architecture.md shows the path.
+import Base
 package import Cluster
 package import KeyValue
 package import NIOCore
@@ -11,16 +12,20 @@ package final class RequestLayer: Sendable {
 
     private let dispatchers: LoopLocal<KeyDispatcher>
 
-    /// - Parameter syncingLoops: they may write and sync the log themselves. A stalled disk holds them, so they must
-    ///   serve no probes.
+    /// - Parameters:
+    ///   - syncingLoops: they may write and sync the log themselves. A stalled disk holds them, so they must serve no
+    ///     probes.
+    ///   - now: the monotonic clock of the tickets and their deadlines. A simulation gives its own.
     package init(
         timer: WriteStageMetrics? = nil, output: OutputBudget = OutputBudget(),
-        syncingLoops: (any EventLoopGroup)? = nil, store: @escaping Store
+        syncingLoops: (any EventLoopGroup)? = nil, now: @escaping @Sendable () -> UInt64 = MonotonicClock.now,
+        store: @escaping Store
     ) {
         let places = AnswerPlaces(in: output.memory)
         dispatchers = LoopLocal { loop in
             let maySync = syncingLoops?.makeIterator().contains { $0 === loop } ?? false
-            return KeyDispatcher(on: loop, timer: timer, output: output, places: places, maySync: maySync, store: store)
+            return KeyDispatcher(
+                on: loop, timer: timer, output: output, places: places, maySync: maySync, now: now, store: store)
         }
     }
 

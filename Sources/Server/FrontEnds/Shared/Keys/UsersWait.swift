@@ -47,7 +47,7 @@ final class UsersWait {
     private func release(_ refusal: AccessRefusal?) {
         // A failure holds for later requests too, so that none waits for two.
         if refusal != nil { asked += exchange(&later, with: []) }
-        let now = MonotonicClock.now()
+        let now = open.now()
         for (place, waiter) in asked.enumerated() {
             bytes -= waiter.bytes
             if let refusal {

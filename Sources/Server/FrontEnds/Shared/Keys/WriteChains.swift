@@ -2,6 +2,7 @@
 // applied. A write for which its entry has no capacity left is *deferred*: it changes nothing, and is proposed again.
 // Later writes of its connection must not overtake it, so they are proposed in the same *chain*, and the store defers
 // the rest of a chain that is broken. Decision 21 has the details.
+import Base
 import Cluster
 import KeyValue
 
@@ -48,9 +49,12 @@ struct WriteChains {
     /// The number of connections that have such writes in flight.
     private var busyOrders: Int = 0
     /// Loops and nodes begin at different slots, so that their chains rarely share one.
-    private var slot: UInt8 = .random(in: 0...UInt8.max)
+    private var slot: UInt8
     /// The newest break that an answer has reported. A new chain names it, so that older breaks don't stop the chain.
     private var knownBreak: UInt64 = 0
+
+    /// - Parameter seed: differs between loops and nodes.
+    init(seed: UInt64) { slot = UInt8(truncatingIfNeeded: SeededRandom.mix(seed)) }
 
     /// While this holds, a plain put need not check its connection's order.
     var isIdle: Bool { busyOrders == 0 }
