@@ -25,7 +25,7 @@ package final class KeyValueMachine: StateMachine {
     var sessions: SessionTable
     var chains: ChainTable
     /// Only tests use other limits than the defaults.
-    var limits: ApplyLimits = ApplyLimits()
+    var limits: ApplyLimits
     /// The content of the store's state row; nil until the store keeps revisions.
     private var state: KeyspaceState?
     /// Buffers for the writes of the entry and of the command being applied. They are reused to avoid allocations.
@@ -67,13 +67,14 @@ package final class KeyValueMachine: StateMachine {
         store: any KeyValueStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
         diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64,
         wallClock: AgreedClock, seed: UInt64, ringBytes: Int = WatchLimits.ringBytes,
-        memory: MemoryBudget = .unlimited
+        memory: MemoryBudget = .unlimited, applyLimits: ApplyLimits = ApplyLimits()
     ) throws(StorageError) {
         let sessions = try SessionTable(limits: limits, store: store)
         let stored = try KeyspaceStatus.Stored(store)
         let rows = EntryRows(store)
         chains = try ChainTable(store: store)
         self.store = store
+        self.limits = applyLimits
         switchable = store as? SwitchableStore
         self.diagnostics = diagnostics
         self.wallClock = wallClock

@@ -113,6 +113,6 @@ extension GroupOpener {
         try KeyValueMachine(
             store: store, snapshots: snapshots, limits: options.sessions, diagnostics: diagnostics, clock: clock,
             wallClock: AgreedClock(of: host.inbox, wall: options.wallClock, monotonic: clock), seed: options.seed,
-            memory: host.inbox.memory)
+            memory: host.inbox.memory, applyLimits: options.applyLimits)
     }
 }

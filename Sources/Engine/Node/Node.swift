@@ -40,6 +40,8 @@ package final class Node {
         package var rack: String?
         /// Bounds of client sessions; the same on every node of a cluster.
         package var sessions = SessionLimits()
+        /// Bounds of one entry of the keys; the same on every node of a cluster. Only simulations lower them.
+        package var applyLimits = ApplyLimits()
         /// Whether the ``GroupRegistry`` must exist, because a version that keeps one has used this folder.
         package var expectsRegistry = false
         /// The host's random seed. It should differ between starts; the simulator derives it from its own seed.

@@ -3,10 +3,10 @@
 // only the bounds that users meet.
 
 /// Rows and bytes that are read from the store or written to it.
-struct Work: Hashable, Sendable {
+package struct Work: Hashable, Sendable {
     var rowsRead: Int = 0
     var bytesRead: Int = 0
-    var bytesWritten: Int = 0
+    package var bytesWritten: Int = 0
 
     static func + (one: Work, other: Work) -> Work {
         Work(
@@ -20,16 +20,16 @@ struct Work: Hashable, Sendable {
 }
 
 /// Bounds of commands, entries, leases and history.
-struct ApplyLimits: Sendable {
+package struct ApplyLimits: Sendable {
     /// The work of one request, with its rows of history. A request that needs more is refused as too large. With
     /// history, replaced values count as written.
     var request: Work = Work(rowsRead: 1 << 20, bytesRead: KeyspaceLimits.readBytesMax, bytesWritten: 96 << 20)
     /// Once an entry has done this much work, it accepts only requests within ``smallRequest``. After twice as much, it
     /// accepts only requests that read nothing. The others are deferred, and their node proposes them again.
-    var entry: Work = Work(rowsRead: 1 << 19, bytesRead: 256 << 20, bytesWritten: 64 << 20)
+    package var entry: Work = Work(rowsRead: 1 << 19, bytesRead: 256 << 20, bytesWritten: 64 << 20)
     /// The work that one chain (the pipelined writes of a connection) may do in an entry, so that other clients are
     /// served too. The rest follows later, in order. Its timeout counts from the last write that was applied.
-    var chain: Work = Work(rowsRead: 1 << 17, bytesRead: 32 << 20, bytesWritten: 8 << 20)
+    package var chain: Work = Work(rowsRead: 1 << 17, bytesRead: 32 << 20, bytesWritten: 8 << 20)
     /// The work that a request may still do in an entry that has exceeded ``entry``.
     var smallRequest: Work = Work(rowsRead: 4096, bytesRead: 256 << 10, bytesWritten: 256 << 10)
     /// The work of one step of a deletion that the caller can't make smaller. A lease with more keys ends over several
@@ -37,7 +37,7 @@ struct ApplyLimits: Sendable {
     var deletionStep: Work = Work(rowsRead: 1 << 17, bytesRead: 128 << 20, bytesWritten: 32 << 20)
     /// The total size of one entry's answers. After that, a request whose answer exceeds ``smallAnswerBytes`` is
     /// deferred, and its node proposes it again.
-    var answerBytes: Int = 26 << 20
+    package var answerBytes: Int = 26 << 20
     static let smallAnswerBytes: Int = 4096
 
     var leases: UInt64 = 65_536
@@ -51,4 +51,6 @@ struct ApplyLimits: Sendable {
     /// A `changes` row ends with the revision that brings it to this many changes. One sweep of the history also stops
     /// after about this many changes, and the next sweep continues.
     var changesPerStep: Int = 2048
+
+    package init() {}
 }
