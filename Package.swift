@@ -397,7 +397,7 @@ let package = Package(
         tests("NodeTests", node + ["Memory", "SimulatedIO", "SteppedNodes"]),
         support(
             "NodeSimulation", in: "Tests/Simulation/NodeSimulation",
-            node + ["LabKit", "ReplicatedStore", "SimulatedIO"], engineSettings),
+            node + ["FrontEndKit", "LabKit", "ReplicatedStore", "SimulatedIO", nio[0]], engineSettings),
         tests("SimulationTests", node + ["LabKit", "NodeSimulation", "SimulatedIO"]),
         tests("WholeClusterTests", node + ["NodeSimulation", "SimulatedIO"]),
         tests(

@@ -37,9 +37,10 @@ struct WholeClusterTests {
         #expect(WholeClusterRun.run(seed: seed).story.problems.map { "\($0.promise): \($0.example)" } == [])
     }
 
-    @Test(.enabled(if: first == 0, "it does not depend on the chosen seeds"))
-    func theSameSeedIsTheSameRun() {
-        let runs = (0..<2).map { _ in WholeClusterRun.run(seed: 4) }
+    /// Seed 1 has pipelines that wait for memory.
+    @Test(.enabled(if: first == 0, "it does not depend on the chosen seeds"), arguments: [1, 4] as [UInt64])
+    func theSameSeedIsTheSameRun(seed: UInt64) {
+        let runs = (0..<2).map { _ in WholeClusterRun.run(seed: seed) }
         #expect(runs[0].hash == runs[1].hash && runs[0].story.lines == runs[1].story.lines)
     }
 }

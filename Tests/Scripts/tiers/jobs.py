@@ -15,7 +15,7 @@ WAITS_MAX = len(os.sched_getaffinity(0)) + 1 if IS_ROOT else 1
 #: The folder of this checkout's build.
 BUILD = f".build/{os.environ.get('CONFIGURATION', 'release')}"
 TESTS = f"{BUILD}/strataPackageTests.xctest --testing-library swift-testing"
-#: The tests that CI runs with asserts. They need only the engine, which is quick to build a second time.
+#: The tests that CI runs with asserts. They need the engine and the request layer, which are built a second time.
 CHECKED_TARGETS = ("SimulationTests", "WholeClusterTests")
 EXCLUSIVE_SUITE = re.compile(r"@Suite\(\s*\.exclusive\b[^{]*?\b(?:struct|class) (\w+)")
 #: These begin first, so that none of them is left over at the end.

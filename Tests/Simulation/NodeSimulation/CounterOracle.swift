@@ -59,13 +59,15 @@ final class CounterOracle: Sendable {
     }
 
     private func send(_ client: Int, _ cluster: SimulatedCluster) {
-        guard let node = cluster.nodes.filter(\.isUp).randomElement(using: &cluster.world.random)?.node else { return }
+        guard let node = cluster.nodes.filter(\.isUp).randomElement(using: &cluster.world.random)?.requests else {
+            return
+        }
         let (session, sequence) = state.withLock { state in
             state.clients[client].underWay += 1
             return (state.clients[client].session, state.clients[client].sequence)
         }
         guard let session else {
-            node.keyValue.openSession { [self] result in
+            node.openSession { [self] result in
                 state.withLock { state in
                     state.clients[client].underWay = max(0, state.clients[client].underWay - 1)
                     guard case .success(let number) = result, state.clients[client].session == nil else { return }
@@ -76,7 +78,7 @@ final class CounterOracle: Sendable {
         }
         let write = KeyValueWrite.increment(key: Self.key(client), by: Self.amount(sequence))
         let number = WriteSequence(client: session, sequence: sequence, acknowledged: sequence - 1)
-        node.keyValue.write(write, session: number) { [self] result in
+        node.write(write, session: number) { [self] result in
             state.withLock { Self.answered(&$0, client, sequence, result) }
         }
     }

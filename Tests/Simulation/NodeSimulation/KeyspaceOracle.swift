@@ -94,8 +94,8 @@ final class KeyspaceOracle {
         }
     }
 
-    private func anyNode() -> ReplicatedKeyValue? {
-        cluster.nodes.filter(\.isUp).randomElement(using: &world.random)?.node?.keyValue
+    private func anyNode() -> SimulatedRequests? {
+        cluster.nodes.filter(\.isUp).randomElement(using: &world.random)?.requests
     }
 
     private func begin(_ number: Int) {
@@ -121,26 +121,17 @@ final class KeyspaceOracle {
         let (request, sequence) = (Self.request(open.request), UInt64(attempt.call))
         // The last few answers stay, so that late attempts get theirs.
         let write = WriteSequence(client: session, sequence: sequence, acknowledged: sequence - min(sequence, 4))
-        node.perform(request, session: request.canWrite ? write : nil, consistency: .linearizable) { [mailbox] in
+        node.perform(request, session: request.canWrite ? write : nil) { [mailbox] in
             mailbox.post(.answer(attempt, $0))
         }
     }
 
     /// Writes as SET does, with or without a time to live.
-    private func put(_ write: KeyspaceHistory.Write, _ attempt: Attempt, on node: ReplicatedKeyValue) {
+    private func put(_ write: KeyspaceHistory.Write, _ attempt: Attempt, on node: SimulatedRequests) {
         let (key, value) = (Array(write.key.utf8), Array((write.value ?? "").utf8))
-        guard case .milliseconds(let milliseconds) = write.lifetime else {
-            return node.put(key: key, value: value) { [mailbox] in mailbox.post(.plainPut(attempt, $0)) }
-        }
-        var writes = KeyValueWrites()
-        key.withUnsafeBytes { key in
-            value.withUnsafeBytes {
-                _ = try? writes.append(BorrowedPut(key: key, value: $0, milliseconds: Int64(milliseconds)))
-            }
-        }
-        node.propose(writes.drain()) { [mailbox] _, result in
-            let revision = result.map { answer -> UInt64 in if case .first(let first) = answer { first } else { 0 } }
-            mailbox.post(.plainPut(attempt, revision))
+        let milliseconds: Int64? = if case .milliseconds(let time) = write.lifetime { Int64(time) } else { nil }
+        node.put(key: key, value: value, milliseconds: milliseconds) { [mailbox] in
+            mailbox.post(.plainPut(attempt, $0))
         }
     }
 
@@ -247,11 +238,8 @@ final class KeyspaceOracle {
         case (.refused, _): return .notApplied
         case (.transaction(true, _), .transaction), (.lease, _), (.leases, _), (.done, _):
             return .done(revision: answer.revision)
-        case (.transaction(_, let results), _):
-            let records = results.flatMap { result -> [KeyRecord] in
-                if case .range(let page) = result { page.records } else { [] }
-            }
-            return .found(records.map { KeyspaceHistory.Record($0) }, revision: answer.revision)
+        case (.transaction, _):
+            return .found(answer.records.map { KeyspaceHistory.Record($0) }, revision: answer.revision)
         }
     }
 }

@@ -15,9 +15,21 @@ extension SimulatedCluster {
     func ask<Value: Sendable>(
         _ request: (Node, @escaping @Sendable (Result<Value, RequestError>) -> Void) -> Void
     ) throws -> Value {
+        try ask(\.node, request)
+    }
+
+    /// Does the same through the nodes' request layers.
+    func askKeys<Value: Sendable>(_ request: (SimulatedRequests, @escaping Completion<Value>) -> Void) throws -> Value {
+        try ask(\.requests, request)
+    }
+
+    private func ask<Part, Value: Sendable>(
+        _ part: (SimulatedNode) -> Part?, _ request: (Part, @escaping Completion<Value>) -> Void
+    ) throws -> Value {
         var last: Result<Value, RequestError>?
         for _ in 0..<200 {
-            let node = try #require(nodes.filter(\.isUp).randomElement(using: &world.random)?.node)
+            let found = nodes.filter(\.isUp).randomElement(using: &world.random).flatMap(part)
+            let node = try #require(found)
             let answer = Mutex<Result<Value, RequestError>?>(nil)
             request(node) { result in answer.withLock { $0 = result } }
             world.run(for: 2_000_000_000) { answer.withLock { $0 != nil } }

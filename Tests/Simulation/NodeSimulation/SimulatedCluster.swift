@@ -11,6 +11,7 @@ import SegmentedLog
 import SimulatedIO
 import Storage
 import StrataNode
+import Testing
 
 final class SimulatedCluster {
     private let chunks = ChunkPool()
@@ -34,6 +35,8 @@ final class SimulatedCluster {
     var isolated: [NodeID] = []
     /// Sees each batch of messages that a node sends, and returns whether it may travel.
     var admits: (_ messages: [UInt8], PeerLane, _ from: NodeID, _ to: NodeID) -> Bool = { _, _, _, _ in true }
+    /// Gets a promise that a node's request layer has broken, and an example.
+    var reportBrokenPromise: (String, String) -> Void = { Issue.record("\($0): \($1)") }
     let isShortOfProcessors: Bool
     private(set) var bytesSent = 0
 

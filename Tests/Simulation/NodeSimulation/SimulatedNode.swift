@@ -14,58 +14,6 @@ import Testing
 
 @testable import Cluster
 
-/// Queues the tasks that a node would run on its own threads, until the world runs them.
-final class SimulatedExecutor: BlockingExecutor {
-    private let queue = Mutex<[@Sendable () -> Void]>([])
-
-    func run(_ work: @escaping @Sendable () -> Void) {
-        queue.withLock { $0.append(work) }
-    }
-
-    func takeAll() -> [@Sendable () -> Void] {
-        queue.withLock { queue in
-            let all = queue
-            queue = []
-            return all
-        }
-    }
-}
-
-/// What a node reported.
-final class ReportBox: Sendable {
-    private let content = Mutex<[(kind: Diagnostics.Kind, text: String)]>([])
-    func add(_ kind: Diagnostics.Kind, _ text: String) { content.withLock { $0.append((kind, text)) } }
-    func texts(of kind: Diagnostics.Kind) -> [String] {
-        content.withLock { $0.filter { $0.kind == kind }.map(\.text) }
-    }
-    func removeAll() { content.withLock { $0.removeAll() } }
-    func drain() -> [(kind: Diagnostics.Kind, text: String)] { content.withLock { exchange(&$0, with: []) } }
-}
-
-/// Set when an event is posted to a sleeping host.
-final class WakeFlag: Sendable {
-    private let flag = Atomic<Bool>(false)
-    func set() { flag.store(true, ordering: .relaxed) }
-    func take() -> Bool { flag.exchange(false, ordering: .relaxed) }
-}
-
-final class WorldClock: Sendable {
-    let now = Atomic<UInt64>(0)
-}
-
-/// A node's Unix time, which may be wrong.
-final class SimulatedWallClock: Sendable {
-    /// The true Unix time when the world began.
-    static let trueOffset: Int64 = 1_800_000_000_000
-
-    let offsetMilliseconds = Atomic<Int64>(0)
-
-    func milliseconds(at world: WorldClock) -> Int64 {
-        Self.trueOffset + Int64(world.now.load(ordering: .relaxed) / 1_000_000)
-            + offsetMilliseconds.load(ordering: .relaxed)
-    }
-}
-
 final class SimulatedNode: HostEnvironment {
     /// The node's identity. Only the address may change at a restart.
     var member: Member
@@ -87,6 +35,7 @@ final class SimulatedNode: HostEnvironment {
     /// Whether the node has learned of its removal.
     private(set) var hasDeparted = false
     private var inbox: HostInbox?
+    private var requestLayer: SimulatedRequests?
     /// What waits in the sockets of the bulk lanes, because the node has too many messages of peers.
     private var unread: [HostEvent] = []
     private(set) var executor = SimulatedExecutor()
@@ -137,9 +86,28 @@ final class SimulatedNode: HostEnvironment {
         advice = Mailbox(cluster.world)
     }
 
+    deinit { requestLayer?.close() }
+
     var isUp: Bool { node != nil }
     var counters: HostCounters? { inbox?.counters }
     var diagnostics: Diagnostics? { inbox?.diagnostics }
+
+    /// The way of clients to the keys; nil while the node is down.
+    var requests: SimulatedRequests? {
+        guard requestLayer == nil, let node else { return requestLayer }
+        requestLayer = SimulatedRequests(
+            of: node.keyValue, memory: node.host.inbox.memory, in: cluster.world,
+            wake: { [unowned self] in wakeThread() },
+            report: { [unowned self] in cluster.reportBrokenPromise($0, "\(member.name): \($1)") })
+        return requestLayer
+    }
+
+    /// Lets a thread of the node see the world's time. Returns false while the process is paused.
+    private func wakeThread() -> Bool {
+        guard cluster.world.now >= pausedUntil else { return false }
+        clock.now.store(cluster.world.now, ordering: .relaxed)
+        return true
+    }
 
     /// Sets the node's Unix time ahead of the true one, or behind it.
     func setWallClock(aheadMilliseconds: Int64) {
@@ -242,9 +210,7 @@ final class SimulatedNode: HostEnvironment {
         let epoch = epoch
         cluster.world.after(delay) { [weak self] in
             guard let self, epoch == self.epoch, let keeper = node?.keyMaintenance else { return }
-            let now = cluster.world.now
-            guard now >= pausedUntil else { return scheduleKeyUpkeep(after: wait(until: pausedUntil)) }
-            clock.now.store(now, ordering: .relaxed)
+            guard wakeThread() else { return scheduleKeyUpkeep(after: wait(until: pausedUntil)) }
             if !holdsTasks { runTasks() }
             scheduleKeyUpkeep(after: keeper.poll())
         }
@@ -257,6 +223,7 @@ final class SimulatedNode: HostEnvironment {
         // Clients see their connections break.
         node?.consumerGroups.failWaiting()
         node = nil
+        requestLayer.take()?.close()
         inbox = nil
         epoch += 1
         cutPower()
@@ -277,6 +244,7 @@ final class SimulatedNode: HostEnvironment {
         perform(requests, batchesGain: cluster.world.random.chance(0.5))
         try? node.journal?.close()
         node.host.close()
+        requestLayer.take()?.close()
         node.store?.close()
         node.consumerGroups.close()
         self.node = nil
@@ -325,8 +293,7 @@ final class SimulatedNode: HostEnvironment {
 
     private func turn() {
         guard let node, let inbox else { return }
-        guard cluster.world.now >= pausedUntil else { return scheduleTurn(after: wait(until: pausedUntil)) }
-        clock.now.store(cluster.world.now, ordering: .relaxed)
+        guard wakeThread() else { return scheduleTurn(after: wait(until: pausedUntil)) }
         let calls = fileSystem.counters
         let due = node.host.poll(now: cluster.world.now)
         // This runs in millions of turns, where `#expect` would take most of the time.

@@ -2,6 +2,7 @@
 // others: a node that crashes every second never falls far behind (Groce et al., "Swarm Testing", 2012).
 import Base
 import Cluster
+import KeyValue
 import SegmentedLog
 import Storage
 import StrataNode
@@ -24,6 +25,8 @@ struct ClusterPlan: CustomStringConvertible {
         /// Commands and reads that need old keys from the store's files.
         case cold
         case records, compaction, groups, transactions
+        /// Ordered writes of one connection, which entries defer and which wait for memory.
+        case pipelines
     }
 
     enum Fault: String, CaseIterable {
@@ -89,7 +92,8 @@ struct ClusterPlan: CustomStringConvertible {
         size = one(of: 1, 3, 3, 3, 3, 3, 5)
         diskBytes = random.chance(0.08) ? 6 << 20 : nil
         strikesAlike = random.chance(0.3)
-        var (loads, faults) = (some(of: Load.allCases, 0.3), some(of: Fault.allCases, strikesAlike ? 0.1 : 0.25))
+        var loads = some(of: Load.allCases.filter { $0 != .pipelines }, 0.3)
+        var faults = some(of: Fault.allCases, strikesAlike ? 0.1 : 0.25)
         if strikesAlike {
             let common: [Fault] = one(of: [.readError], [.damage], [.damage], [.readError, .damage], [.fullDisk])
             faults = Fault.allCases.filter((faults + common).contains)
@@ -97,7 +101,7 @@ struct ClusterPlan: CustomStringConvertible {
         }
         // The coordinators' files alone would fill a small disk.
         let small: [Load] = [.reads, .counters, .cold, .records]
-        self.loads = diskBytes == nil ? loads : loads.filter(small.contains) + [.bulk]
+        if diskBytes != nil { loads = loads.filter(small.contains) + [.bulk] }
         self.faults = faults
         let majority = size / 2 + 1
         fragileCount = !faults.contains(.damage) ? 0 : strikesAlike ? one(of: majority, size) : one(of: 1, majority)
@@ -118,6 +122,9 @@ struct ClusterPlan: CustomStringConvertible {
         faultTime = one(of: 4, 6, 10) * SimulatedTime.second
         isShortOfProcessors = random.chance(0.3)
         memoryBytes = random.chance(0.4) ? one(of: 512, 1024, 4096) << 10 : nil
+        // This choice comes last, so that it changes no other. Forwarded writes keep their order only if the links do.
+        if diskBytes == nil, resends, memoryBytes != nil || random.chance(0.4) { loads.append(.pipelines) }
+        self.loads = loads
     }
 
     var hasLargeWrites: Bool { memoryBytes != nil && diskBytes == nil }
@@ -145,6 +152,7 @@ struct ClusterPlan: CustomStringConvertible {
         if loads.contains(.cold) { options.storage.lsm.memoryBudgetBytes = memtableBytes }
         options.storage.hashLog.fileBytes = memtableBytes
         options.storage.hashLog.writeBufferBytes = memtableBytes / 4
+        if loads.contains(.pipelines) { options.applyLimits = PipelineLoad.applyLimits }
     }
 
     var description: String {

@@ -23,6 +23,7 @@ final class ClusterSite {
             cleaningLimits: CompactionRun.tiny, memoryBytes: plan.memoryBytes ?? .max, configure: plan.configure)
         cluster.resendDelay = plan.resends ? 20 * SimulatedTime.millisecond : 0
         cluster.skippedMilliseconds = 1_700_000_000_000
+        cluster.reportBrokenPromise = { story.fail($0, $1) }
         servers = cluster.nodes.map(SimulatedServer.init)
         story.follow(cluster.world)
     }

@@ -7,7 +7,7 @@ final class ClusterStory {
     /// What nodes do to heal, and what the operator does because a message says so.
     enum Repair: String, CaseIterable {
         case election, tornTail, snapshot, rebuild, scrubFinding, trimPastDamage, roomForSnapshot, clockWarning
-        case rewrite, shortOfMemory, damagedTail, givenUp, acceptedLoss, replacement
+        case rewrite, shortOfMemory, damagedTail, givenUp, acceptedLoss, replacement, deferral, waitForMemory
         /// A run has ended because no replica of a group was whole, and the operator was told so.
         case noWholeReplica
     }

@@ -65,7 +65,7 @@ final class HealthOracle {
     }
 
     private func probe(_ server: SimulatedServer) {
-        guard let keys = server.node.node?.keyValue else { return }
+        guard let keys = server.node.requests else { return }
         keys.put(key: Self.key, value: [1]) { [served, weak keys, id = server.id] in
             guard case .success = $0 else { return }
             keys?.get(key: Self.key, consistency: .linearizable) { if case .success = $0 { served.post(id) } }

@@ -61,10 +61,7 @@ final class KeyspaceLoad: SimulatedLoad {
 
     private func readAll() throws -> (records: [KeyspaceHistory.Record], revision: UInt64) {
         let (request, start) = (clients.plan.readAll, site.world.now)
-        let answer: KeyspaceAnswer = try site.cluster.ask {
-            $0.keyValue.perform(
-                KeyspaceOracle.request(request), session: nil, consistency: .linearizable, completion: $1)
-        }
+        let answer = try site.cluster.askKeys { $0.perform(KeyspaceOracle.request(request), completion: $1) }
         let outcome = KeyspaceOracle.outcome(answer, of: request)
         history.calls.append(KeyspaceHistory.Call(request, outcome, start: start, end: site.world.now))
         guard case .found(let records, let revision) = outcome else { throw RequestError.unavailable("\(outcome)") }
@@ -117,7 +114,7 @@ final class BulkLoad: SimulatedLoad {
         (self.site, stored) = (site, Mailbox(site.world))
         for number in 0..<(site.plan.diskBytes ?? 0) * 56 / 100 / 32_768 {
             let (key, value) = (Array("ballast/\(1000 + number)".utf8), site.noise(32_768))
-            _ = try site.cluster.ask { $0.keyValue.put(key: key, value: value, completion: $1) }
+            _ = try site.cluster.askKeys { $0.put(key: key, value: value, completion: $1) }
             site.world.run(for: 10 * SimulatedTime.millisecond)
         }
     }
@@ -126,13 +123,13 @@ final class BulkLoad: SimulatedLoad {
 
     func advance() {
         storedCount += stored.drain().count
-        let keys = site.pick(site.running)?.node.node?.keyValue
+        let keys = site.pick(site.running)?.node.requests
         put(bytes: 1_600, through: keys)
         guard site.plan.hasLargeWrites, site.chance(0.02) else { return }
         for _ in 0..<24 { put(bytes: 20_000, through: keys) }
     }
 
-    private func put(bytes: Int, through keys: ReplicatedKeyValue?) {
+    private func put(bytes: Int, through keys: SimulatedRequests?) {
         keys?.put(key: Array("bulk/\(site.world.random.below(20))".utf8), value: site.noise(bytes)) { [stored] in
             if case .success = $0 { stored.post(true) }
         }
@@ -153,7 +150,7 @@ final class ColdLoad: SimulatedLoad {
     init(_ site: ClusterSite) throws {
         (self.site, values, answers) = (site, (0..<32).map { _ in site.noise(2_000) }, Mailbox(site.world))
         for (number, value) in values.enumerated() {
-            _ = try site.cluster.ask { $0.keyValue.put(key: Self.key(number), value: value, completion: $1) }
+            _ = try site.cluster.askKeys { $0.put(key: Self.key(number), value: value, completion: $1) }
         }
         site.world.run(for: 100 * SimulatedTime.millisecond)
         for server in site.running { try server.node.node?.store?.flush() }
@@ -165,7 +162,7 @@ final class ColdLoad: SimulatedLoad {
 
     func advance() {
         for (isRight, _) in answers.drain() { note(isRight) }
-        guard let keys = site.pick(site.running)?.node.node?.keyValue else { return }
+        guard let keys = site.pick(site.running)?.node.requests else { return }
         let number = site.world.random.below(values.count)
         switch site.world.random.below(4) {
         case 0: keys.write(.increment(key: Self.key(number), by: 1), session: nil) { _ in }
@@ -180,8 +177,8 @@ final class ColdLoad: SimulatedLoad {
 
     func finish() throws {
         for (number, value) in values.enumerated() {
-            let found = try site.cluster.ask {
-                $0.keyValue.get(key: Self.key(number), consistency: .linearizable, completion: $1)
+            let found = try site.cluster.askKeys {
+                $0.get(key: Self.key(number), consistency: .linearizable, completion: $1)
             }
             note(found == value)
         }

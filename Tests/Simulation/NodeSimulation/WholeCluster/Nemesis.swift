@@ -169,10 +169,16 @@ final class Nemesis {
             return { node.pausedUntil = 0 }
         case .cut:
             cluster.isolated.append(id)
-            return { cluster.isolated.removeAll { $0 == id } }
+            return { [unowned self] in
+                cluster.isolated.removeAll { $0 == id }
+                breakConnections(of: node)
+            }
         case .oneWayCut:
             muted.insert(id)
-            return { [unowned self] in muted.remove(id) }
+            return { [unowned self] in
+                muted.remove(id)
+                breakConnections(of: node)
+            }
         case .loss:
             cluster.lossProbability = 0.05
             return { cluster.lossProbability = 0 }
@@ -195,6 +201,15 @@ final class Nemesis {
                 clockFaults.append(begun...site.cluster.clockFaultEnd)
                 node.setWallClock(aheadMilliseconds: 0)
             }
+        }
+    }
+
+    /// Ends a cut as TCP does: a connection that has lost a message delivers no later one. Only pipelines rely on that.
+    private func breakConnections(of node: SimulatedNode) {
+        guard site.plan.loads.contains(.pipelines) else { return }
+        for other in site.cluster.nodes where other !== node {
+            other.post(.disconnected(node.member.id), lane: .control)
+            node.post(.disconnected(other.member.id), lane: .control)
         }
     }
 

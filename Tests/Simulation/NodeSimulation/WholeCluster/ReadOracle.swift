@@ -39,7 +39,7 @@ final class ReadOracle: SimulatedLoad {
         for (reply, time) in mailbox.drain() { take(reply, at: time) }
         if let server = site.pick(site.running) {
             let (id, epoch) = (server.id, server.node.epoch)
-            server.node.node?.keyValue.write(.increment(key: Self.key, by: 1), session: nil) { [mailbox] in
+            server.node.requests?.write(.increment(key: Self.key, by: 1), session: nil) { [mailbox] in
                 if case .success(let value) = $0 { mailbox.post(.written(value, at: id, epoch: epoch)) }
             }
         }
@@ -70,7 +70,7 @@ final class ReadOracle: SimulatedLoad {
         case .stale: break
         }
         guard let (least, promise) = floors.max(by: { $0.0 < $1.0 }) else { return }
-        server.node.node?.keyValue.get(key: Self.key, consistency: consistency) { [mailbox, id = server.id] in
+        server.node.requests?.get(key: Self.key, consistency: consistency) { [mailbox, id = server.id] in
             guard case .success(let bytes) = $0 else { return }
             let value = UInt64(String(decoding: bytes ?? [], as: UTF8.self)) ?? 0
             mailbox.post(.read(value, at: id, consistency, least: least, promise: promise))

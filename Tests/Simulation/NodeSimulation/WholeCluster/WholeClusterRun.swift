@@ -90,9 +90,9 @@ final class WholeClusterRun {
         nemesis.evictCaches()
         if !mayHaveLostWrites { for load in running { try load.finish() } }
         loads = []
-        guard try demandWholeReplicas(), try demand("an idle node gives its memory back", { memory.leftover }),
-            try demandCleanStarts(), let ending = plan.ending
-        else { return }
+        guard try demandWholeReplicas(), try demandIdleNodes(), try demandCleanStarts(), let ending = plan.ending else {
+            return
+        }
         try replaceCluster(by: ending)
     }
 
@@ -103,6 +103,7 @@ final class WholeClusterRun {
         if plan.loads.contains(.counters) { loads.append(CounterLoad(site)) }
         if plan.loads.contains(.reads) { loads.append(ReadOracle(site)) }
         if plan.hasTopics { loads.append(try TopicLoads(site)) }
+        if plan.loads.contains(.pipelines) { loads.append(try PipelineLoad(site)) }
         begunLoads = loads
         for load in plan.loads { story.count(load) }
     }
@@ -236,6 +237,12 @@ final class WholeClusterRun {
         return try demand("the replicas become whole and equal") { try judge.flaw ?? judge.difference() }
     }
 
+    private func demandIdleNodes() throws -> Bool {
+        try demand("no request waits on an idle node") {
+            site.servers.first { $0.node.requests?.isIdle == false }.map { "one waits on \($0.name)" }
+        } && demand("an idle node gives its memory back") { memory.leftover }
+    }
+
     /// Restarts the nodes that were damaged. A start must find no damage, as the scrub has mended it.
     private func demandCleanStarts() throws -> Bool {
         let damaged = site.servers.filter { nemesis.damaged.contains($0.id) }
@@ -274,8 +281,8 @@ final class WholeClusterRun {
         }
         guard try next.demandWholeReplicas() else { return }
         next.site.retire(first)
-        let after = try next.site.cluster.ask {
-            $0.keyValue.get(key: Self.lastKey, consistency: .linearizable, completion: $1)
+        let after = try next.site.cluster.askKeys {
+            $0.get(key: Self.lastKey, consistency: .linearizable, completion: $1)
         }
         if after != before { story.fail("a new cluster has the old one's keys", "the last one is \(after ?? [])") }
     }
@@ -283,7 +290,7 @@ final class WholeClusterRun {
     private static let lastKey: [UInt8] = Array("last".utf8)
 
     private func writeLastKey() throws -> [UInt8]? {
-        _ = try site.cluster.ask { $0.keyValue.put(key: Self.lastKey, value: [7], completion: $1) }
+        _ = try site.cluster.askKeys { $0.put(key: Self.lastKey, value: [7], completion: $1) }
         return try demandWholeReplicas() ? [7] : nil
     }
 }
