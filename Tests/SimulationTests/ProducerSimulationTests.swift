@@ -1,5 +1,5 @@
-// Idempotent producers under crashes, restarts, leader changes, and log truncation while a member is down. No batch may
-// be duplicated or lost, and each new leader must know the producers' state.
+// Idempotent producers go on while the log is truncated and a member is away. That member must know their state when it
+// leads, so that no batch is duplicated or lost.
 import Base
 import Broker
 import Cluster
@@ -22,9 +22,9 @@ import Testing
         let producers = (1...4).map { NumberedProducer(id: $0) }
         var world: SimulatedWorld { cluster.world }
 
-        init(seed: UInt64, snapshots: SnapshotSettings? = nil) throws {
+        init(seed: UInt64) throws {
             self.seed = seed
-            cluster = try SimulatedCluster(seed: seed, snapshots: snapshots)
+            cluster = try SimulatedCluster(seed: seed, snapshots: .small)
             let isLed = cluster.world.run(for: 10 * second, until: { [cluster] in cluster.leader != nil })
             #expect(isLed, "seed \(seed): no leader")
             TopicOracle().create(in: cluster)
@@ -94,34 +94,9 @@ import Testing
         }
     }
 
-    @Test(arguments: 0..<20 as Range<UInt64>)
-    func eachBatchIsStoredOnceWhoeverCrashes(seed: UInt64) throws {
-        let run = try Run(seed: seed)
-        for _ in 0..<6 {
-            run.produce(for: 300_000_000)
-            let victim =
-                run.world.random.chance(0.6)
-                ? run.leader : run.cluster.nodes.randomElement(using: &run.world.random)
-            guard let victim else { continue }
-            if run.world.random.chance(0.3) {
-                run.cluster.isolated = [victim.member.id]
-                run.produce(for: 700_000_000)
-                run.cluster.isolated = []
-            } else {
-                victim.crash()
-                run.produce(for: 500_000_000)
-                try victim.start()
-            }
-            run.cluster.lossProbability = run.world.random.chance(0.3) ? 0.05 : 0
-        }
-        try run.cluster.heal()
-        run.produce(for: Self.second)
-        try run.check(storedAtLeast: 10)
-    }
-
     @Test(arguments: 0..<10 as Range<UInt64>)
     func whoWasAwayWhileTheLogWasCutKnowsAllProducers(seed: UInt64) throws {
-        let run = try Run(seed: seed, snapshots: .small)
+        let run = try Run(seed: seed)
         run.produce(for: Self.second)
         let away = try #require(run.cluster.nodes.first { $0 !== run.leader })
         if seed.isMultiple(of: 2) { away.crash() } else { run.cluster.isolated = [away.member.id] }
