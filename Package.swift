@@ -367,15 +367,17 @@ let package = Package(
             ], exclude: ["KilledWriter", "Releases/Writer"]),
         support("RaftSimulation", in: "Tests/Simulation/RaftSimulation", ["Raft"], engineSettings),
         program("RaftCheck", in: "Tests/Simulation/RaftCheck", ["Raft", "RaftSimulation"], settings),
+        support("KeyCalls", in: "Tests/KeyCalls", ["Cluster", "KeyValue"], settings),
         support(
             "SteppedNodes", in: "Tests/SteppedNodes",
-            ["Cluster", "FileIO", "KeyValue", "Raft", "SimulatedIO", "Storage", "StrataNode"]),
+            ["Cluster", "FileIO", "KeyCalls", "KeyValue", "Raft", "SimulatedIO", "Storage", "StrataNode"]),
         support("RaftTrio", in: "Benchmarks/RaftTrio", ["Raft"], settings),
         program(
             "HotPaths", in: "Benchmarks/HotPaths",
             node + [
-                "FrontEndKit", "GRPCFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "Memory", "PeerNetworking", "RaftTrio",
-                "RESPFrontEnd", "ServerConfig", "SimulatedIO", "StrataProtocol", "Telemetry", embeddedNIO, logging,
+                "FrontEndKit", "GRPCFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "KeyCalls", "Memory", "PeerNetworking",
+                "RaftTrio", "RESPFrontEnd", "ServerConfig", "SimulatedIO", "StrataProtocol", "Telemetry", embeddedNIO,
+                logging,
             ] + nio + [protobuf], settings, exclude: ["counts.tsv"]),
         program("ClientRate", in: "Benchmarks/ClientRate", ["StrataClient"], settings),
         tests("RaftTests", ["Raft", "RaftSimulation"], exclude: ["Scenarios"]),
@@ -394,21 +396,21 @@ let package = Package(
             ]),
         tests(
             "ClusterTests", ["Base", "CEngine", "Cluster", "Raft", "SegmentedLog", "SimulatedIO", "FileIO", "Memory"]),
-        tests("NodeTests", node + ["Memory", "SimulatedIO", "SteppedNodes"]),
+        tests("NodeTests", node + ["KeyCalls", "Memory", "SimulatedIO", "SteppedNodes"]),
         support(
             "NodeSimulation", in: "Tests/Simulation/NodeSimulation",
             node + ["FrontEndKit", "LabKit", "ReplicatedStore", "SimulatedIO", nio[0]], engineSettings),
-        tests("SimulationTests", node + ["LabKit", "NodeSimulation", "SimulatedIO"]),
-        tests("WholeClusterTests", node + ["NodeSimulation", "SimulatedIO"]),
+        tests("SimulationTests", node + ["KeyCalls", "LabKit", "NodeSimulation", "SimulatedIO"]),
+        tests("WholeClusterTests", node + ["KeyCalls", "NodeSimulation", "SimulatedIO"]),
         tests(
             "ServerTests",
             node + [
                 "BuildInfo", "CJemalloc", "CommandOptions", "DocumentInput", "EtcdFrontEnd", "FaultyIO", "FrontEndKit",
-                "GRPCFrontEnd", "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "PeerNetworking", "PosixIO",
-                "ProcessLimits", "RESPFrontEnd", "ServerCommands", "ServerConfig", "ServerProgram", "ServerRuntime",
-                "SimulatedIO", "SteppedNodes", "StrataClient", "StrataProtocol", "Telemetry", "TestSupport",
-                "UserInput", "WebConsole", arguments, embeddedNIO, grpcTransport, http1, hummingbird, lifecycle,
-                logging, tracing,
+                "GRPCFrontEnd", "HTTPFrontEnd", "KafkaFrontEnd", "KafkaProtocol", "KeyCalls", "PeerNetworking",
+                "PosixIO", "ProcessLimits", "RESPFrontEnd", "ServerCommands", "ServerConfig", "ServerProgram",
+                "ServerRuntime", "SimulatedIO", "SteppedNodes", "StrataClient", "StrataProtocol", "Telemetry",
+                "TestSupport", "UserInput", "WebConsole", arguments, embeddedNIO, grpcTransport, http1, hummingbird,
+                lifecycle, logging, tracing,
             ] + grpc + nio + http2 + tls + cryptography),
         tests(
             "ClientTests",

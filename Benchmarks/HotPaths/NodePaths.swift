@@ -1,4 +1,5 @@
 // A whole node without sockets: a request on its way through host, Raft, log and state machine to its answer.
+import KeyCalls
 import KeyValue
 import StrataNode
 

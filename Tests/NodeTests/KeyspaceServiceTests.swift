@@ -1,5 +1,6 @@
 // Keys with revisions on a whole node: the way of requests, reads past a deadline, and the maintenance.
 import Cluster
+import KeyCalls
 import KeyValue
 import SteppedNodes
 import Storage
@@ -102,7 +103,7 @@ import Testing
         #expect(node.keys.answerInMemory(reading(.all)) == nil)
         node.holdsScans = true
         let scanned = Received<Result<KeyspaceAnswer, RequestError>>()
-        node.keys.perform(reading(.all), session: nil, consistency: .linearizable) { scanned.add($0) }
+        node.keys.perform(reading(.all)) { scanned.add($0) }
         #expect(try node.get(key(2)) == [7])
         #expect(values(try node.perform(reading(.key(key(2))))) == [[7]])
         #expect(scanned.all.isEmpty)

@@ -1,6 +1,7 @@
 // After its start a node is ready only once its replicas have caught up. Nothing else may keep it from being ready.
 import Broker
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import Records

@@ -2,6 +2,7 @@
 // agrees, the cluster serves and holds expiry back.
 import Broker
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import Records
@@ -77,7 +78,7 @@ import Testing
             let keys = try #require((node ?? cluster.leader)?.node).keyValue
             let request = KeyspaceRequest.transaction(KeyTransaction(then: [step]))
             return try cluster.answer {
-                keys.perform(request, session: nil, consistency: .linearizable, completion: $0)
+                keys.perform(request, completion: $0)
             }
             .get()
         }

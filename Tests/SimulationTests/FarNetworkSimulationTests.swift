@@ -1,6 +1,7 @@
 // Round trips exceed the configured election timeouts. The timeouts adapt to the measured delay, so the cluster elects
 // a leader, keeps it and acknowledges writes.
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import StrataNode

@@ -1,5 +1,6 @@
 // A follower's writes are applied once and answered, whatever becomes of the leader or of the way to it.
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import StrataNode

@@ -5,6 +5,7 @@ import Broker
 import Cluster
 import FileIO
 import GroupService
+import KeyCalls
 import KeyValue
 import Raft
 import Records

@@ -2,6 +2,7 @@
 // error, and the pause is far below an election timeout.
 import Broker
 import Cluster
+import KeyCalls
 import KeyValue
 import StrataNode
 import SuiteTraits

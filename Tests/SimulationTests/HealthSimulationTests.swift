@@ -1,5 +1,6 @@
 // `/health` tells the truth about a leader that can't commit, and about a process that is paused again and again.
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import StrataNode

@@ -1,5 +1,6 @@
 // An invalid peer message with valid checksums must never stop a node. The node drops it, and the cluster continues.
 import Base
+import KeyCalls
 import KeyValue
 import Raft
 import SegmentedLog

@@ -2,6 +2,7 @@
 // it discards its own state. It refuses the files, reports that, and continues.
 import Base
 import FileIO
+import KeyCalls
 import Raft
 import SimulatedIO
 import StrataNode

@@ -3,6 +3,7 @@
 import Base
 import Cluster
 import Foundation
+import KeyCalls
 import KeyValue
 import LabKit
 import Storage
@@ -76,7 +77,7 @@ private final class KeyspaceRun {
     }
 
     private func perform(_ request: KeyspaceRequest) throws -> KeyspaceAnswer {
-        try insist { $0.perform(request, session: nil, consistency: .linearizable, completion: $1) }
+        try insist { $0.perform(request, completion: $1) }
     }
 
     private func read(_ request: KeyspaceHistory.Request) throws -> ([KeyspaceHistory.Record], UInt64) {
@@ -120,7 +121,7 @@ private final class KeyspaceRun {
         if beginsCalls, let node = cluster.leader?.node?.keyValue {
             node.put(key: Array("filler/\(steps % 20)".utf8), value: [UInt8](repeating: 7, count: 600)) { _ in }
             if hasHistory, steps.isMultiple(of: 100) {
-                node.perform(.compact(revision: watchedRevision - 1), session: nil, consistency: .linearizable) { _ in }
+                node.perform(.compact(revision: watchedRevision - 1)) { _ in }
             }
         }
         world.run(for: 10_000_000)

@@ -2,6 +2,7 @@
 // a leader with a stuck disk steps down, and a process detects that it was paused.
 import Broker
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import StrataNode

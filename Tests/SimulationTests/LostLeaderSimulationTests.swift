@@ -1,6 +1,7 @@
 // A leader's process is killed: its connections end at once, and that starts the election. Nobody waits for the loss
 // time, which is there for nodes that fall silent.
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import StrataNode

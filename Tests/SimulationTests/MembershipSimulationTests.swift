@@ -4,6 +4,7 @@
 import Base
 import Broker
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import Storage

@@ -3,6 +3,7 @@
 import Broker
 import Cluster
 import FileIO
+import KeyCalls
 import KeyValue
 import Raft
 import SimulatedIO

@@ -1,6 +1,7 @@
 // A follower shows a forwarded write by the time that it answers, and never turns a known outcome into an unknown one.
 import Broker
 import Cluster
+import KeyCalls
 import KeyValue
 import Storage
 import StrataNode
@@ -33,7 +34,7 @@ import Testing
                     return node.keyValue.put(key: key, value: [1]) { done($0.map { _ in isUnseen() }) }
                 }
                 let put = KeyTransaction(then: [.put(KeyPut(key: key, value: [1]))])
-                node.keyValue.perform(.transaction(put), session: nil, consistency: .linearizable) {
+                node.keyValue.perform(.transaction(put)) {
                     done($0.map { _ in isUnseen() })
                 }
             }.get()

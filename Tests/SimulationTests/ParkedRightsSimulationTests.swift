@@ -1,5 +1,6 @@
 // A write that waits in a node that is cut off goes on only if the users are still those that allowed it.
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import StrataNode

@@ -1,6 +1,7 @@
 // A node stops, is removed or gives leadership away on purpose, while its peers forward writes. The network loses
 // nothing, so each write must get a definite answer, even if a follower is paused or a disk is slow.
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import StrataNode

@@ -5,6 +5,7 @@ import Cluster
 import ConsumerGroups
 import FileIO
 import GroupService
+import KeyCalls
 import KeyValue
 import Raft
 import Records

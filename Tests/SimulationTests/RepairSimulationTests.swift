@@ -2,6 +2,7 @@
 // loss; then it goes on with what is left, and never with less.
 import Cluster
 import FileIO
+import KeyCalls
 import KeyValue
 import SegmentedLog
 import SimulatedIO

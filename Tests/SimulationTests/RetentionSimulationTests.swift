@@ -4,6 +4,7 @@ import Base
 import Broker
 import Cluster
 import FileIO
+import KeyCalls
 import KeyValue
 import Raft
 import Records

@@ -1,5 +1,6 @@
 // A group with one member serves reads without a confirmation. That must end before another member can show a write.
 import Cluster
+import KeyCalls
 import KeyValue
 import Raft
 import StrataNode

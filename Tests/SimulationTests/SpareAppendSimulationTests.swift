@@ -1,5 +1,6 @@
 // Nodes that are short of processors, and so let the appends wait that no commit needs.
 import Cluster
+import KeyCalls
 import KeyValue
 import StrataNode
 import SuiteTraits

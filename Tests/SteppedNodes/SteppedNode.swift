@@ -1,6 +1,7 @@
 // A cluster of one on a simulated disk. The test moves its clocks, and everything runs on the test's thread.
 package import Cluster
 import FileIO
+import KeyCalls
 package import KeyValue
 package import Raft
 import SimulatedIO
@@ -83,7 +84,7 @@ package final class SteppedNode: HostEnvironment {
 
     @discardableResult
     package func perform(_ request: KeyspaceRequest) throws -> KeyspaceAnswer {
-        try answer { keys.perform(request, session: nil, consistency: .linearizable, completion: $0) }
+        try answer { keys.perform(request, completion: $0) }
     }
 
     @discardableResult

@@ -5,6 +5,7 @@ import Broker
 import Cluster
 import FileIO
 import GroupService
+import KeyCalls
 import KeyValue
 import Raft
 import SegmentedLog
@@ -76,7 +77,7 @@ private let second = SimulatedTime.second
     private func append(toKey number: Int, in cluster: SimulatedCluster) throws {
         let request = KeyspaceRequest.transaction(KeyTransaction(then: [.append(key: key(number), suffix: [7])]))
         let leader = try #require(cluster.leader?.node)
-        leader.keyValue.perform(request, session: nil, consistency: .linearizable) { _ in }
+        leader.keyValue.perform(request) { _ in }
     }
 
     private func takesWrites(_ cluster: SimulatedCluster) throws -> Bool {

@@ -2,6 +2,7 @@
 import Broker
 import FileIO
 import GroupService
+import KeyCalls
 import KeyValue
 import Raft
 import Records

@@ -1,6 +1,7 @@
 // GET and SET over RESP.
 import Cluster
 import FrontEndKit
+import KeyCalls
 import KeyValue
 import NIOCore
 import ServerConfig

@@ -6,7 +6,7 @@ import Cluster
 
 /// Identifies one write of one client session.
 package struct WriteSequence: Hashable, Sendable {
-    /// The client number from ``KeyValueService/openSession(completion:)``.
+    /// The client number from ``KeyOperation/openSession(_:)``.
     package var client: UInt64
     /// Counts the client's writes from 1. A write that is sent again keeps its number.
     package var sequence: UInt64

@@ -20,27 +20,6 @@ extension ReplicatedKeyValue {
     private static let leaseStepsMax: Int = 256
     private static let abandoned: RequestError = .unavailable("the read did not end in time; try again, or read less")
 
-    /// Performs one request by the steps of the request layer. `consistency` is for reads, `session` for writes.
-    package func perform(
-        _ request: KeyspaceRequest, session: WriteSequence?, consistency: ReadConsistency,
-        completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
-    ) {
-        if let refusal = refusal(of: request) { return completion(.success(refusal)) }
-        guard request.canWrite else {
-            return afterConfirming(consistency, orFail: completion) {
-                if let answer = self.answerInMemory(request) { return completion(.success(answer)) }
-                self.read(request, unless: { false }, completion: completion)
-            }
-        }
-        if let problem = session?.problem { return completion(.failure(problem)) }
-        propose(requests: [request], session: session) { [self] results in
-            guard case .success(let answer) = results[0], let lease = request.lease(endedIn: answer) else {
-                return completion(results[0])
-            }
-            finishEnd(ofLease: lease, answer, completion: completion)
-        }
-    }
-
     package func finishEnd(
         ofLease id: Int64, _ answer: KeyspaceAnswer,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
@@ -148,14 +127,14 @@ extension ReplicatedKeyValue {
 
     /// Proposes requests together, and completes with one result for each. They may apply in any order.
     func propose(
-        requests: [KeyspaceRequest], session: WriteSequence? = nil, deferrals: Int = 0,
+        requests: [KeyspaceRequest], deferrals: Int = 0,
         completion: @escaping @Sendable ([Result<KeyspaceAnswer, RequestError>]) -> Void
     ) {
         let countsValuesOnce = allowsChains
         var list = CommandList.Builder()
         for request in requests {
             let request = request.isWhole && lacksWholeTransactions ? request.allowingParts : request
-            list.append(KeyValueCommand(request, session: session, countsValuesOnce: countsValuesOnce))
+            list.append(KeyValueCommand(request, session: nil, countsValuesOnce: countsValuesOnce))
         }
         let proposal = WriteRun(list).proposal(each: { [self] result in
             switch result {
@@ -163,7 +142,7 @@ extension ReplicatedKeyValue {
                 let deferred = answers.indices.filter { answers[$0].deferral != nil }
                 let results = zip(requests, answers).map { $1.keyspaceAnswer.flatMap($0.checkingWhole) }
                 guard !deferred.isEmpty, deferrals < Self.deferralsMax else { return completion(results) }
-                propose(requests: deferred.map { requests[$0] }, session: session, deferrals: deferrals + 1) { later in
+                propose(requests: deferred.map { requests[$0] }, deferrals: deferrals + 1) { later in
                     var results = results
                     for (place, result) in zip(deferred, later) { results[place] = result }
                     completion(results)

@@ -1,5 +1,4 @@
-// The key-value service of one node: turns requests into proposals and confirmed reads. Holds no state of its own. The
-// released ``KeyValueService`` is an adapter on ``KeyValueBatchService``, which the server calls.
+// The key-value service of one node: turns requests into proposals and confirmed reads. Holds no state of its own.
 // A read that may touch the disk happens on the executor for blocking work, never on the host's thread.
 import Base
 package import Cluster
@@ -8,7 +7,7 @@ package import Storage
 import Synchronization
 
 /// The key-value service of one node, backed by a Raft group.
-package final class ReplicatedKeyValue: KeyValueService {
+package final class ReplicatedKeyValue: Sendable {
     let inbox: HostInbox
     private let counters: HostCounters
     package let store: (any KeyValueStore)?
@@ -52,57 +51,6 @@ package final class ReplicatedKeyValue: KeyValueService {
     /// The store for a read of a client; nil while it is rebuilt. A read may have been confirmed before that began.
     var readable: (any KeyValueStore)? { switchable == nil ? store : switchable?.readable }
 
-    /// Validates and proposes a write. With a `session`, a retry is applied only once.
-    package func write(
-        _ write: KeyValueWrite, session: WriteSequence?,
-        completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
-    ) {
-        propose(.write(write, session: session), completion)
-    }
-
-    /// Opens a session without an owner, and completes with its client number.
-    package func openSession(completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void) {
-        openSession(of: nil, completion: completion)
-    }
-
-    /// Opens a session whose client number names its owner, if there is one.
-    package func openSession(
-        of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
-    ) {
-        propose(.openSession(owner), completion)
-    }
-
-    /// Closes a session. Closing an unknown session succeeds.
-    package func closeSession(_ client: UInt64, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
-    {
-        propose(.closeSession(client: client), completion)
-    }
-
-    /// Reads a key from the local store once it meets the requested consistency; nil if the key does not exist.
-    package func get(
-        key: [UInt8], consistency: ReadConsistency,
-        completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
-    ) {
-        if let error = KeyValueLimits.check(key: key) { return completion(.failure(error)) }
-        // This spares the closure's allocation.
-        if confirmAtOnce(consistency) { return readConfirmed(key, completion) }
-        afterConfirming(consistency, orFail: completion) { [self] in readConfirmed(key, completion) }
-    }
-
-    /// Reads as the request layer does, but never inside the call: a completion may begin the next read.
-    private func readConfirmed(
-        _ key: [UInt8], _ completion: @escaping @Sendable (Result<[UInt8]?, RequestError>) -> Void
-    ) {
-        let isAccepted = blocking.offer { [self] in
-            var found: [UInt8]?
-            // The buffers are only read during the calls. Without a machine, only a read from disk learns the marker.
-            let isKnown =
-                followsMachine && key.withUnsafeBytes { withValueInMemory(of: $0) { found = $0.map { Array($0) } } }
-            if isKnown { completion(.success(found)) } else { read([key], bytesMax: .max) { completion($0[0]) } }
-        }
-        if !isAccepted { completion(.failure(.tooManyReads)) }
-    }
-
     /// Runs `body` once the local store is fresh enough for one read.
     func afterConfirming<Value>(
         _ consistency: ReadConsistency, orFail fail: @escaping @Sendable (Result<Value, RequestError>) -> Void,
@@ -117,19 +65,6 @@ package final class ReplicatedKeyValue: KeyValueService {
 
     static let outOfService = RequestError.unavailable(
         "keyvalue is out of service on this node; its status says why")
-
-    /// Proposes a write that no entry defers.
-    private func propose(
-        _ operation: KeyOperation, _ completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
-    ) {
-        var writes = KeyValueWrites()
-        do throws(RequestError) {
-            try writes.append(operation)
-        } catch {
-            return completion(.failure(error))
-        }
-        propose(writes.drain()) { _, answer in completion(answer.answer(at: 0).result) }
-    }
 }
 
 extension ReplicatedKeyValue: KeyValueBatchService {

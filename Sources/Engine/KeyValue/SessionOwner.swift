@@ -1,7 +1,6 @@
 // Ties a session to the user who opened it. Client numbers are easy to guess. An attacker who writes in another user's
 // session could read its answers, or make its next write succeed without being applied. So a client number encodes its
 // owner, and front ends compare that with the caller. Numbers stay below 2^53 to be exact in JSON.
-package import Cluster
 
 /// The owner of a session, in bits 37 to 52 of its client number.
 package struct SessionOwner: Hashable, Sendable {
@@ -26,13 +25,4 @@ package struct SessionOwner: Hashable, Sendable {
 
     /// The client number of the session that this owner opens at a revision.
     func client(at revision: UInt64) -> UInt64 { UInt64(tag) << Self.shift | revision & (1 << Self.shift - 1) }
-}
-
-extension KeyValueService {
-    /// A store that knows no users opens every session without an owner.
-    package func openSession(
-        of owner: SessionOwner?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
-    ) {
-        openSession(completion: completion)
-    }
 }

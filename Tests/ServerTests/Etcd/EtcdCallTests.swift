@@ -2,6 +2,7 @@
 import Cluster
 import Foundation
 import GRPCCore
+import KeyCalls
 import KeyValue
 import Raft
 import ServerConfig

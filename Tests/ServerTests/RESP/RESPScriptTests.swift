@@ -1,6 +1,7 @@
 // Scripts on a real store: their replies, their effects, their bounds, and how they fare against other writers.
 // Tests/Scripts/check-redis compares the replies with Valkey's.
 import Cluster
+import KeyCalls
 import KeyValue
 import NIOCore
 import SteppedNodes
@@ -248,7 +249,7 @@ extension SteppedRedis {
         try node.perform(.transaction(begin))
         for number: UInt64 in 8...20 {
             begin.reservation = .begin(number)
-            node.keys.perform(.transaction(begin), session: nil, consistency: .linearizable) { _ in }
+            node.keys.perform(.transaction(begin)) { _ in }
         }
         let answers = Received<Result<UInt64, RequestError>>()
         node.keys.put(key: [1], value: [1]) { answers.add($0) }
