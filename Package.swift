@@ -37,12 +37,7 @@ func library(_ name: String, in folder: String, pkgConfig: String, apt: String) 
 
 func disk(_ name: String, _ needs: [Target.Dependency] = []) -> Target { module(name, in: "IOBackends/", needs) }
 
-/// - Parameter mutants: the variable by which `Scripts/mutants` builds the module with bugs that can be turned on.
-func engine(_ name: String, _ dependencies: [Target.Dependency] = [], mutants: String? = nil) -> Target {
-    let target = module(name, in: "Engine/", dependencies)
-    if let mutants, Context.environment[mutants] != nil { target.swiftSettings?.append(.define(mutants)) }
-    return target
-}
+func engine(_ name: String, _ needs: [Target.Dependency] = []) -> Target { module(name, in: "Engine/", needs) }
 
 /// A library outside the engine.
 func part(
@@ -187,13 +182,9 @@ let package = Package(
         engine("Raft"),
         engine("Cluster", ["Base", "Raft", "SegmentedLog", "FileIO", "Memory", "CEngine"]),
         engine("ReplicatedStore", ["Base", "Cluster", "Storage", "SegmentedLog", "Raft", "FileIO"]),
-        engine(
-            "KeyValue", ["Base", "Cluster", "ReplicatedStore", "Storage", "SegmentedLog", "Raft", "FileIO"],
-            mutants: "KEYSPACE_MUTANTS"),
+        engine("KeyValue", ["Base", "Cluster", "ReplicatedStore", "Storage", "SegmentedLog", "Raft", "FileIO"]),
         engine("AccessControl", ["Base"]),
-        engine(
-            "Broker", ["AccessControl", "Base", "Cluster", "Records", "SegmentedLog", "Raft", "FileIO", "CEngine"],
-            mutants: "TRANSACTION_MUTANTS"),
+        engine("Broker", ["AccessControl", "Base", "Cluster", "Records", "SegmentedLog", "Raft", "FileIO", "CEngine"]),
         engine("ConsumerGroups", ["Base"]),
         engine(
             "GroupService",
@@ -469,6 +460,12 @@ if Context.environment["FUZZER"] != nil {
                 "KafkaProtocol", "Memory", "PeerNetworking", "RESPFrontEnd", "ServerConfig", "SimulatedIO",
                 "StrataProtocol", "TestSupport", embeddedNIO, logging,
             ] + grpc + nio))
+}
+
+// By these variables Scripts/mutants builds a module with bugs that can be turned on.
+let mutants = ["KEYSPACE_MUTANTS": "KeyValue", "TRANSACTION_MUTANTS": "Broker", "REQUEST_MUTANTS": "FrontEndKit"]
+for (variable, name) in mutants where Context.environment[variable] != nil {
+    package.targets.first { $0.name == name }?.swiftSettings?.append(.define(variable))
 }
 
 // SwiftPM links all tests into one program. It holds the first tier, or the targets in TEST_TARGETS, as in "A,B".

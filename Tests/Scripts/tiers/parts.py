@@ -67,7 +67,7 @@ def parts(programs: str) -> dict[str, list[Job]]:
             Job("soak --minutes 2", Lane.BUILD, "Scripts/soak --minutes 2", [raft])],
         "fuzz": [command(".build/debug/ParserFuzz --seconds 10", Lane.COMPUTE, fuzzer)],
         "mutants": [command(f"Scripts/mutants {kind}--quick", Lane.COMPUTE, minutes_max=90)
-                    for kind in ("", "--keys ", "--transactions ")],
+                    for kind in ("", "--keys ", "--transactions ", "--requests ")],
         "dependent": [dataclasses.replace(check("dependent", programs, "", lane=Lane.COMPUTE), minutes_max=150)],
         "docs": [Job("docs", Lane.BUILD, f"Scripts/docs --bin-path {BUILD}", [suite], minutes_max=90)],
     }

@@ -73,9 +73,9 @@ package final class WriteOrder {
         guard inFlight == 0 else { return }
         resumedBytes = 0
         guard !deferred.isEmpty else { return }
-        for (_, waiter) in exchange(&deferred, with: []).sorted(by: { $0.number > $1.number }) {
-            waiting.prepend(waiter)
-        }
+        deferred.sort { $0.number > $1.number }
+        if RequestMutant.isOn(.reversedChain) { deferred.reverse() }
+        for (_, waiter) in exchange(&deferred, with: []) { waiting.prepend(waiter) }
     }
 
     /// The next write that may be proposed. Its time counts from the connection's last progress.
