@@ -1,6 +1,5 @@
 // Lets requests for keys that are made at the same time share one call of `KeyValue.Pipeline`. A call costs both sides
-// far more than a small request does. Each request keeps its own outcome. A lone or large request has its own call, and
-// so have all requests to a server that does not know pipelines.
+// far more than a small request does. Each request keeps its own outcome. A lone or large request has its own call.
 internal import Foundation
 internal import GRPCCore
 internal import StrataProtocol
@@ -15,8 +14,6 @@ final class KeyPipelines: Sendable {
     static let operationBytesMax: Int = 7 * 1024
     /// The least `responseBytesMax` with which the results of many writes certainly fit a message.
     private static let responseBytesMin: Int = 1024 * 1024
-    /// After this time, a server that did not know pipelines is asked again.
-    static let olderServerTime: Duration = .seconds(60)
 
     /// While at least this many requests are in flight in pipelines, a new pipeline lingers until one of those ends. It
     /// collects more requests meanwhile.
@@ -33,17 +30,13 @@ final class KeyPipelines: Sendable {
         var departed: Int = 0
         /// The timers of the pipelines that linger.
         var timers: [Task<Void, Never>] = []
-        /// For each server without pipelines, the time at which the client tries a pipeline again.
-        var older: [String: ClientClock.Instant] = [:]
     }
 
     private let pool: ConnectionPool
-    private let clock: ClientClock
     private let state: Mutex<State> = Mutex(State())
 
-    init(_ pool: ConnectionPool, clock: ClientClock) {
+    init(_ pool: ConnectionPool) {
         self.pool = pool
-        self.clock = clock
     }
 
     /// The server for which requests of this kind are just being collected.
@@ -79,9 +72,7 @@ final class KeyPipelines: Sendable {
             && options.maxResponseMessageBytes ?? .max >= Self.responseBytesMin
         let (ticket, isNew): (Pipeline.Ticket?, Bool) = state.withLock { state in
             state.requests += 1
-            guard mayShare, state.requests > 1, state.older[address].map({ $0 <= clock.now }) ?? true else {
-                return (nil, false)
-            }
+            guard mayShare, state.requests > 1 else { return (nil, false) }
             let member: Pipeline.Member = Pipeline.Member(operation: request.operation, sent: sent)
             for (server, pipeline) in state.filling where server == address && pipeline.isRead == Request.isRead {
                 if let ticket = pipeline.add(member, timeout: options.timeout) {
@@ -115,9 +106,6 @@ final class KeyPipelines: Sendable {
         do {
             try await pipeline.call(pool.connection(to: address), options: options)
             pipeline.fail(Pipeline.noResult)
-        } catch let error as RPCError where error.code == .unimplemented {
-            state.withLock { $0.older[address] = clock.now + Self.olderServerTime }
-            pipeline.dissolve()
         } catch let error as RPCError where error.code == .resourceExhausted && pipeline.isRead {
             // One value is too large for this client, and only its own read must fail.
             pipeline.dissolve()

@@ -40,8 +40,6 @@ package enum BackupCutAnswer: Hashable, Sendable {
     case done
     /// The cluster can have no transactions, as far as the node knows.
     case needless
-    /// The node's version knows no cuts.
-    case unsupported
     /// The cut has lapsed, or its number is too low.
     case refused(String)
 }
@@ -107,7 +105,6 @@ extension StrataClient {
             }
             return response.isNeeded ? .done : .needless
         } catch let error as RPCError {
-            if error.code == .unimplemented { return .unsupported }
             if error.code == .aborted { return .refused(error.message) }
             throw Self.backupFailure(error, at: address)
         }

@@ -256,7 +256,7 @@ extension StrataClient {
                     replicas: partition.replicas,
                     logStartOffset: partition.logStartOffset, highWatermark: partition.highWatermark,
                     problem: partition.problem.isEmpty ? nil : partition.problem,
-                    offsets: offsets(of: partition, isFromLeader: leader == asked), cleaning: cleaning(of: partition),
+                    offsets: offsets(of: partition), cleaning: cleaning(of: partition),
                     firstOpen: partition.offsets.hasFirstOpen ? partition.offsets.firstOpen : nil)
             })
     }
@@ -267,10 +267,9 @@ extension StrataClient {
         return CleaningProgress(cleanedOffset: cleaning.cleanedOffset, dirtyBytes: cleaning.dirtyBytes)
     }
 
-    /// Older servers don't send `offsets`. Their other two fields hold if the server names itself as the leader.
-    private static func offsets(of partition: Strata_V1_PartitionMetadata, isFromLeader: Bool) -> Range<UInt64>? {
-        if partition.hasOffsets { return min(partition.offsets.start, partition.offsets.end)..<partition.offsets.end }
-        return isFromLeader ? min(partition.logStartOffset, partition.highWatermark)..<partition.highWatermark : nil
+    /// Only the partition's leader sends them.
+    private static func offsets(of partition: Strata_V1_PartitionMetadata) -> Range<UInt64>? {
+        partition.hasOffsets ? min(partition.offsets.start, partition.offsets.end)..<partition.offsets.end : nil
     }
 
     /// The address of a leader that the server at `asked` named. A wildcard host or port 0 can't be connected to; it is

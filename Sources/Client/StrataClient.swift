@@ -57,7 +57,7 @@ public final class StrataClient: Sendable {
         servers = ServerChoice(endpoints: endpoints, clock: self.clock)
         transactionStreams = TransactionStreams(idleMax: options.requestTimeout)
         pool = ConnectionPool(options, names: names)
-        pipelines = KeyPipelines(pool, clock: self.clock)
+        pipelines = KeyPipelines(pool)
     }
 
     /// Closes the client's sessions and then all connections, waiting at most one second for each step. Requests that

@@ -122,8 +122,7 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
     func initProducer(
         request: Strata_V1_InitProducerRequest, context: ServerContext
     ) async throws -> Strata_V1_InitProducerResponse {
-        try cluster.state.withLock { state in
-            guard state.knowsProducers else { throw RPCError(code: .unimplemented, message: "an old server") }
+        cluster.state.withLock { state in
             state.producerIDs += 1
             return .with { $0.producerID = state.producerIDs }
         }
@@ -172,6 +171,7 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
                             partition.partition = UInt32(number)
                             partition.leader.address = leader
                             partition.highWatermark = state.end(number)
+                            if leader == state.addresses[index] { partition.offsets.end = state.end(number) }
                         }
                     }
                 }

@@ -47,10 +47,8 @@ final class FakeCluster: Sendable {
         /// The next expected sequence, by partition and producer id.
         var sequences: [[Int64]: Int64] = [:]
         var producerIDs: Int64 = 0
-        var knowsProducers = true
         var values: [Data: Data] = [:]
-        var knowsPipelines = true
-        /// The number of operations in each pipeline that came, known or not.
+        /// The number of operations in each pipeline that came.
         var pipelines: [Int] = []
         /// Answers of increments, by client and sequence.
         var answers: [[UInt64]: Int64] = [:]
@@ -223,11 +221,7 @@ struct FakeKeyValue: Strata_V1_KeyValue.SimpleServiceProtocol {
     func pipeline(
         request: Strata_V1_PipelineRequest, response: RPCWriter<Strata_V1_PipelineResponse>, context: ServerContext
     ) async throws {
-        let isKnown = cluster.state.withLock { state in
-            state.pipelines.append(request.operations.count)
-            return state.knowsPipelines
-        }
-        guard isKnown else { throw RPCError(code: .unimplemented, message: "no such method") }
+        cluster.state.withLock { $0.pipelines.append(request.operations.count) }
         try await withThrowingTaskGroup(of: Strata_V1_PipelineResult.self) { group in
             for (position, operation) in request.operations.enumerated() {
                 group.addTask { try await result(of: operation, at: position, context) }

@@ -40,21 +40,6 @@ import Testing
         }
     }
 
-    @Test func aServerWithoutPipelinesGetsSingleCallsAndIsNotAskedAgain() async throws {
-        try await FakeCluster.with(nodes: 1) { cluster, addresses in
-            cluster.state.withLock { $0.knowsPipelines = false }
-            let (client, _) = try StrataClient.onManualClock(addresses)
-            _ = try await incrementUntilShared(client, cluster)
-            cluster.state.withLock { $0.pipelines = [] }
-            try await withThrowingTaskGroup(of: Void.self) { group in
-                for key in 1...UInt8(64) { group.addTask { try await client.put([key], [key]) } }
-                try await group.waitForAll()
-            }
-            #expect(cluster.state.withLock { $0.pipelines.isEmpty && $0.values[Data([64])] == Data([64]) })
-            await client.close()
-        }
-    }
-
     @Test func aLoneRequestHasItsOwnCall() async throws {
         try await FakeCluster.with(nodes: 1) { cluster, addresses in
             let client = try StrataClient(endpoints: addresses, options: .patient)

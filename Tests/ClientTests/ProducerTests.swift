@@ -154,21 +154,6 @@ import Testing
         }
     }
 
-    @Test func anOldServerGetsBatchesWithoutNumbers() async throws {
-        try await FakeCluster.with(nodes: 1, script: { $0 == 2 ? .failAfterwards(.errorRequestTimedOut) : .honest }) {
-            cluster, addresses in
-            cluster.state.withLock { $0.knowsProducers = false }
-            let client = try client(addresses)
-            try await client.withProducer { producer in
-                try await producer.send(Self.value(0), to: "events")
-                await expect(.unknown) { try await producer.send(Self.value(1), to: "events") }
-            }
-            let stored = cluster.state.withLock { $0.batches }
-            #expect(try stored.allSatisfy { try RecordBatchView(validating: Array($0)).producer == .init() })
-            await client.close()
-        }
-    }
-
     /// Two records fill the buffer while they linger. The third gets their room, or fails at its deadline.
     @Test(arguments: [100, 1000])
     func senderWaitsWhileTheBufferIsFull(lingerMilliseconds: Int) async throws {

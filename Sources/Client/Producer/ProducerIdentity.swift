@@ -14,9 +14,9 @@ actor ProducerIdentities {
     private let client: StrataClient
     private var newest: Identity?
     /// The request in flight for a new id.
-    private var request: Task<Result<Identity?, ClientError>, Never>?
-    /// Batches are not numbered: the options say so, or the server is too old.
-    private var isOff: Bool
+    private var request: Task<Result<Identity, ClientError>, Never>?
+    /// The options say that batches are not numbered.
+    private let isOff: Bool
 
     init(_ client: StrataClient, isOff: Bool) {
         self.client = client
@@ -25,7 +25,7 @@ actor ProducerIdentities {
 
     /// Returns the newest id, or fetches a new one if the newest is `spent`.
     /// - Parameter deadline: concurrent callers share the first caller's request and deadline.
-    /// - Returns: nil when the cluster gives no ids: then batches can't be numbered.
+    /// - Returns: nil if batches are not numbered.
     func identity(
         insteadOf spent: Identity?, until deadline: ClientClock.Instant
     ) async throws(ClientError) -> Identity? {
@@ -37,20 +37,19 @@ actor ProducerIdentities {
         let result = await request.value
         self.request = nil
         newest = try result.get()
-        isOff = newest == nil
         return newest
     }
 }
 
 extension StrataClient {
-    /// Fetches a producer id. Returns nil if the server does not support ids.
+    /// Fetches a producer id.
     fileprivate func newProducerIdentity(
         until deadline: ClientClock.Instant
-    ) async -> Result<ProducerIdentities.Identity?, ClientError> {
+    ) async -> Result<ProducerIdentities.Identity, ClientError> {
         do throws(ClientError) {
             return .success(
                 try await retrying(first: nil, until: deadline) {
-                    (address, options) async -> Attempt<ProducerIdentities.Identity?> in
+                    (address, options) async -> Attempt<ProducerIdentities.Identity> in
                     do {
                         let response = try await self.broker(address).initProducer(.init(), options: options)
                         if let error = ClientError(response.error, response.errorMessage) {
@@ -58,8 +57,6 @@ extension StrataClient {
                         }
                         let epoch = Int16(truncatingIfNeeded: response.producerEpoch)
                         return .done(ProducerIdentities.Identity(id: response.producerID, epoch: epoch))
-                    } catch let error as RPCError where error.code == .unimplemented {
-                        return .done(nil)
                     } catch {
                         // An unused id is harmless.
                         return self.judge(error, from: address, wasSent: true, isIdempotent: true)

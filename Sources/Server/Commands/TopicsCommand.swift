@@ -74,7 +74,6 @@ package struct TopicsCommand: AsyncParsableCommand {
 
     /// Formats a topic as a row of `topics list --long`. Its partitions must be described by their leaders.
     static func row(_ topic: TopicInfo) -> [String] {
-        // Older servers have no such setting.
         let policy = topic.settings.first { $0.name == "cleanup.policy" }?.value ?? "delete"
         let known = topic.partitions.compactMap(\.cleaning?.dirtyBytes)
         let dirty = known.count == topic.partitions.count ? "\(known.reduce(0, &+))" : "unknown"

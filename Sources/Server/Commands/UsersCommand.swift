@@ -23,17 +23,15 @@ package struct UsersCommand: AsyncParsableCommand {
         var name: String?
         var roles, permissions: [String]?
         var seconds: UInt64?
-        /// Nil unless it is true, because older nodes refuse the field.
         var force: Bool?
-        /// A secret goes as text if it is UTF-8, because older nodes know no other form.
-        var token, password: String?
+        /// A secret need not be text.
         var tokenBase64, passwordBase64: String?
 
         /// Adds the password of a file, if there is one.
         func withPassword(in file: String?, _ options: ClusterCommand.Options) throws -> Body {
             guard let file else { return self }
             var body = self
-            (body.password, body.passwordBase64) = try secret(in: file)
+            body.passwordBase64 = try secret(in: file)
             try options.checkSendingSecret()
             return body
         }
@@ -45,11 +43,10 @@ package struct UsersCommand: AsyncParsableCommand {
         "Make the change even if it may leave no administrator who can sign in."
     }
 
-    private static func secret(in file: String) throws -> (text: String?, base64: String?) {
+    /// The secret in a file, as base64.
+    private static func secret(in file: String) throws -> String {
         do throws(ClientError) {
-            let bytes = try SecurityOptions.secret(in: file)
-            let text = String(validating: bytes, as: UTF8.self)
-            return (text, text == nil ? Data(bytes).base64EncodedString() : nil)
+            return Data(try SecurityOptions.secret(in: file)).base64EncodedString()
         } catch {
             throw CommandError.usage(error.description)
         }
@@ -82,7 +79,7 @@ package struct UsersCommand: AsyncParsableCommand {
 
         func run() async throws {
             var body = Body(name: name)
-            (body.token, body.tokenBase64) = try secret(in: bootstrapFile)
+            body.tokenBase64 = try secret(in: bootstrapFile)
             _ = try await options.change("POST", "/bootstrap", body.withPassword(in: newPasswordFile, options))
             StandardOutput.write("\(name) is the first administrator; the token is used up")
         }
@@ -151,7 +148,7 @@ package struct UsersCommand: AsyncParsableCommand {
             guard roles != nil || newPasswordFile != nil else {
                 throw CommandError.usage("say what changes: give --role, --no-roles or --new-password-file")
             }
-            let body = try Body(roles: roles, force: force ? true : nil).withPassword(in: newPasswordFile, options)
+            let body = try Body(roles: roles, force: force).withPassword(in: newPasswordFile, options)
             _ = try await options.change("PATCH", "/users/" + checked(name), body)
             StandardOutput.write("changed user \(name)")
         }

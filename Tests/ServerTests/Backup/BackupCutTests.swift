@@ -172,15 +172,6 @@ private struct FixedClock: RegistrableRPCService {
         #expect(node.calls == Self.start + Self.rest)
     }
 
-    @Test func anOlderNodeIsCopiedWithoutACut() async throws {
-        let node = try ScriptedNode { _, call, _ in
-            if call == "hold" { throw RPCError(code: .unimplemented, message: "no such method") }
-        }
-        try await backUp(node)
-        #expect(node.calls == Self.start + Self.cut.dropLast() + Self.rest)
-        #expect(node.cuts(of: "t-0") == [0])
-    }
-
     @Test(arguments: ["hold", "coordinator", "keep"]) func aFailedBeginningIsRepeated(step: String) async throws {
         let node = try ScriptedNode { node, call, repeats in
             guard call == step, repeats == 0 else { return }

@@ -36,11 +36,9 @@ final class BackupCut: Sendable {
     }
 
     /// Makes the coordinators hold new commits.
-    /// - Returns: false if the node's version does not support transactions.
-    func hold(at address: String) async throws -> Bool {
+    func hold(at address: String) async throws {
         switch try await client.cut(.hold, number: number, at: address, within: Self.holdTimeout) {
-        case .done: return true
-        case .unsupported: return false
+        case .done: return
         // A cut is made only if the controller has coordinators.
         case .needless: throw ClientError(.unavailable, "\(address) does not know the coordinators yet")
         case .refused(let reason): throw ClientError(.unavailable, reason)
@@ -106,7 +104,7 @@ final class BackupCut: Sendable {
             do {
                 switch try await client.cut(step, number: number, at: address, within: Self.stepTimeout) {
                 case .done: return
-                case .needless, .unsupported: failures.append("\(address) does not support transactions yet")
+                case .needless: failures.append("\(address) does not know the coordinators yet")
                 case .refused(let reason): state.withLock { $0.lapse = reason }
                 }
             } catch let error as ClientError where error.code == .unavailable {

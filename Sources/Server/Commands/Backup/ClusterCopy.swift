@@ -238,7 +238,7 @@ extension ClusterCopy {
                 unixMilliseconds: try await time(at: address), addresses: [address] + others, client: client,
                 keepInterval: keepInterval)
             self.cut = cut
-            if try await !cut.hold(at: address) { self.cut = nil }
+            try await cut.hold(at: address)
         } catch {
             hasServed[address] = false
             throw error

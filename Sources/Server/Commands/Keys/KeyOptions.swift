@@ -52,7 +52,7 @@ struct KeyOptions: ParsableArguments {
                 return document
             }
             guard status == .serviceUnavailable, ContinuousClock.now < deadline else {
-                throw call.keyRefusal(status, content)
+                throw call.refusal(status, Data(content), path: "/v1")
             }
             try await Task.sleep(for: Self.pause)
         }
@@ -60,16 +60,6 @@ struct KeyOptions: ParsableArguments {
 
     /// The time between two attempts.
     static let pause: Duration = .milliseconds(200)
-}
-
-extension HTTPCall {
-    func keyRefusal(_ status: HTTPResponseStatus, _ content: [UInt8]) -> CommandError {
-        guard status == .notFound, KeyDocument(content)?.text("code") == nil else {
-            return refusal(status, Data(content), path: "/v1")
-        }
-        return .failed(
-            "\(address) does not serve keys with revisions; upgrade it, or give another node with --endpoint")
-    }
 }
 
 /// The keys that a command is about.

@@ -2,6 +2,7 @@
 // event that it printed. It must never skip a change: if one is no longer kept, it fails.
 package import ArgumentParser
 import AsyncHTTPClient
+import Foundation
 import NIOCore
 import NIOHTTP1
 import ServerConfig
@@ -108,7 +109,7 @@ package struct WatchCommand: AsyncParsableCommand {
     ) async throws -> (Progress, End) {
         guard response.status == .ok else {
             let content = try await response.body.collect(upTo: HTTPCall.answerBytesMax)
-            let error = call.keyRefusal(response.status, Array(content.readableBytesView))
+            let error = call.refusal(response.status, Data(content.readableBytesView), path: "/v1")
             let isPassing = response.status.code >= 500 || response.status == .tooManyRequests
             return (start, isPassing ? .interrupted(error, hadBegun: false) : .failed(error))
         }
