@@ -169,7 +169,7 @@ private typealias Role = AccessControl.Role
         return hash
     }
 
-    @Test func aPasswordWithScramNeedsItsLevelAndHasAnOlderForm() throws {
+    @Test func aPasswordDecodesWithAndWithoutScram() throws {
         let forms: [(PasswordHash) -> AccessChange] = [
             { .bootstrap(name: "a", password: $0) }, { .addUser(name: "b", password: $0, roles: ["r"]) },
             { .changeUser(name: "b", password: $0, roles: nil) },
@@ -179,9 +179,7 @@ private typealias Role = AccessControl.Role
             let encoded = change.encoded
             #expect(AccessChange(encoded: encoded[...]) == change)
             #expect(encoded.indices.allSatisfy { AccessChange(encoded: encoded[..<$0]) == nil })
-            #expect(ControllerCommand.access(change).requiredLevel == FeatureLevel.scram)
-            #expect(change.withoutScram == form(Self.password))
-            #expect(ControllerCommand.access(change.withoutScram).requiredLevel == FeatureLevel.accessControl)
+            #expect(AccessChange(encoded: form(Self.password).encoded[...]) == form(Self.password))
             for iterations in [0, ScramCredentials.iterationsMax + 1] {
                 #expect(AccessChange(encoded: form(Self.withScram(iterations: iterations)).encoded[...]) == nil)
             }
@@ -197,7 +195,9 @@ private typealias Role = AccessControl.Role
             let machine = ControllerMachine(view: view, topics: TopicTable())
             let refusal = machine.validate(ControllerCommand.access(change).encoded)
             #expect((refusal == nil) == (level == FeatureLevel.scram))
-            #expect(machine.validate(ControllerCommand.access(change.withoutScram).encoded) == nil)
+            #expect(
+                machine.validate(ControllerCommand.access(.bootstrap(name: "a", password: Self.password)).encoded)
+                    == nil)
         }
     }
 

@@ -28,20 +28,6 @@ import Testing
         #expect("\(String(describing: error))".contains("flush can't be"))
     }
 
-    @Test func onlyCommandsThatNameItNeedTheNewLevel() throws {
-        let change = try TopicSettings.Change(name: "flush", value: "os")
-        var settings = TopicSettings()
-        func level() -> UInt32 {
-            ControllerCommand.topics(.create(name: "a", partitions: 1, replicationFactor: 1, settings: settings))
-                .requiredLevel
-        }
-        #expect(level() == FeatureLevel.topicPlacement)
-        settings.apply(change)
-        #expect(level() == FeatureLevel.topicFlush)
-        let alter = ControllerCommand.topics(.change(id: 1, replicationFactor: 0, settings: [change]))
-        #expect(alter.requiredLevel == FeatureLevel.topicFlush)
-    }
-
     /// A policy number from a later version must not be mistaken for a known policy.
     @Test func anUnknownNumberIsUnreadable() throws {
         var settings = TopicSettings()

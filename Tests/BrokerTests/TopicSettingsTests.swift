@@ -53,41 +53,25 @@ import Testing
         #expect(lags.problem(replicas: 3) != nil)
     }
 
-    /// Release 3aae4aa2 took these settings, so they must still be taken while it is a member.
-    @Test func olderMembersGetTheSameMeaningOrNothing() throws {
-        let given = try settings(["cleanup.policy": "delete", "retention.ms": "\(Int64.max)"]).changes
-        #expect(given.allSatisfy { $0.requiredLevel == FeatureLevel.compaction })
-        let older = try #require(TopicSettings.Change.olderForm(of: given + [.init(.timestampType, nil)], level: 6))
-        #expect(try older == [TopicSettings.Change(name: "retention.ms", value: "-1")])
-        #expect(older.allSatisfy { $0.requiredLevel == FeatureLevel.topicPlacement })
-        #expect(
-            try TopicSettings.Change.olderForm(of: settings(["cleanup.policy": "compact"]).changes, level: 6) == nil)
-    }
-
-    /// Release a0428014 stops at a command that it can't read.
-    @Test(arguments: [
-        ("retention.ms", "0"), ("max.message.bytes", "10485760"), ("preallocate", "true"), ("segment.index.bytes", "4"),
-        ("message.timestamp.after.max.ms", "1"), ("local.retention.ms", "5"), ("index.interval.bytes", "1"),
-    ])
-    func newValuesWaitForLevel8(name: String, value: String) throws {
-        let changes = try settings([name: value]).changes
-        #expect(changes.map(\.requiredLevel) == [8] && TopicSettings.Change.olderForm(of: changes, level: 7) == nil)
-    }
-
-    @Test func membersOfLevel7StillGetWhatTheyTook() throws {
-        let given = try settings(["segment.bytes": "100", "index.interval.bytes": "4096"]).changes
-        let older = try TopicSettings.Change(name: "segment.bytes", value: "65536")
-        #expect(TopicSettings.Change.olderForm(of: given, level: 7) == [older])
-    }
-
     @Test func theWeakFormOfAcksOneIsAskedForAndWaitsForLevel10() throws {
         let weak = try settings(["kafka.acks.one": "leader"])
         #expect(weak.kafkaAcksOne == .leader && TopicSettings().kafkaAcksOne == .quorum)
         #expect(TopicCommand.createAssigned(name: "t", replicas: [], settings: weak).requiredLevel == 10)
-        #expect(TopicSettings.Change.olderForm(of: weak.changes, level: 8) == nil)
+        #expect(weak.changes.map(\.requiredLevel) == [10] && weak.changes.map(\.isDefaultOfOwnSetting) == [false])
         // Kafka's AlterConfigs resets every setting that it does not name.
-        let given = try settings(["segment.bytes": "100", "preallocate": "true"]).changes
-        #expect(TopicSettings.Change.olderForm(of: given + [.init(.kafkaAcksOne, nil)], level: 8) == given)
+        let given = try settings(["preallocate": "false", "kafka.acks.one": "quorum"]).changes
+        #expect((given + [.init(.kafkaAcksOne, nil)]).map(\.isDefaultOfOwnSetting) == [false, true, true])
+    }
+
+    /// Below level 10, a missing `retention.ms` means a week.
+    @Test func aCommandThatLeavesTheRetentionOutWaitsForLevel10() throws {
+        func level(_ name: String, _ settings: TopicSettings) -> UInt32 {
+            TopicCommand.create(name: name, partitions: 1, replicationFactor: 1, settings: settings).requiredLevel
+        }
+        #expect(level("t", TopicSettings()) == 10 && level(TopicRecord.consumerGroups, TopicSettings()) == 9)
+        #expect(try level("t", settings(["retention.ms": "-1"])) == 9)
+        let reset = TopicCommand.change(id: 1, replicationFactor: 0, settings: [.init(.retentionMilliseconds, nil)])
+        #expect(reset.requiredLevel == 10)
     }
 
     @Test func everyDefaultIsAValue() throws {

@@ -1,4 +1,4 @@
-// Keys with revisions between processes: the feature level, the history setting, and large answers between peers.
+// Keys with revisions between processes: the history setting, expiry, and large answers between peers.
 import Foundation
 import SuiteTraits
 import TestSupport
@@ -6,32 +6,23 @@ import Testing
 
 extension ProcessTests {
     @Suite(.exclusive) struct KeyspaceUpgradeTests {
-        @Test func newCommandsAndHistoryWaitForTheLastMember() throws {
+        @Test func historyAndExpiryReachEveryMember() throws {
             let cluster = try TestCluster()
-            let (first, old) = (cluster.nodes[0], cluster.nodes[2])
+            let (first, last) = (cluster.nodes[0], cluster.nodes[2])
             for node in cluster.nodes { node.extraArguments = ["--history", "on"] }
-            old.extraArguments += ["--feature-level", "5"]
             try cluster.start()
             try first.put("kept", "old")
-            try eventually("the level is 5") { try first.status()["featureLevel"] as? Int == 5 }
-            let refused = try first.curl("-X PUT -d new HOST/v1/kv/kept")
-            #expect(refused.status != 200 && refused.body.contains("feature level 6"), "\(refused)")
-            #expect(refused.body.contains(old.name), "\(refused)")
-            #expect(try first.metric("strata_keys_revision") == 0)
-            try old.stopWell()
-            old.extraArguments = ["--history", "on"]
-            try old.start()
             for node in cluster.nodes {
                 try eventually("\(node.name) has history") {
                     (try? node.metric("strata_keys_history_floor")) ?? 0 > 0
                 }
                 #expect(try node.curlUntilServed("HOST/v1/kv/kept").body == "old")
             }
-            let brief = try old.curlUntilServed("-X PUT -d soon 'HOST/v1/kv/brief?ttl=300ms'")
+            let brief = try last.curlUntilServed("-X PUT -d soon 'HOST/v1/kv/brief?ttl=300ms'")
             #expect(brief.status == 200)
             let answer = try JSONSerialization.jsonObject(with: Data(brief.body.utf8)) as? [String: Any]
             let written = Double(try #require(answer?["revision"] as? Int))
-            try eventually("the key ends without a read") { try old.metric("strata_keys_revision") > written }
+            try eventually("the key ends without a read") { try last.metric("strata_keys_revision") > written }
             #expect(try first.get("brief") == nil)
         }
 

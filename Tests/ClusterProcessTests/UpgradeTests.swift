@@ -32,7 +32,7 @@ extension ProcessTests {
         /// The nodes start at an earlier feature level. New features stay unused until the last node is upgraded.
         @Test func aRollingUpgradeLosesNoWriteAndRaisesTheLevelAtItsEnd() throws {
             let cluster = try TestCluster()
-            for node in cluster.nodes { node.extraArguments = ["--feature-level", "1"] }
+            for node in cluster.nodes { node.extraArguments = ["--feature-level", "9"] }
             try cluster.start()
             let first = cluster.nodes[0]
             let writer = NumberedWriter(cluster.nodes, retries: true)
@@ -40,7 +40,7 @@ extension ProcessTests {
             for node in cluster.nodes {
                 _ = try cluster.waitForLeader()
                 let before = writer.acknowledged.count
-                try eventually("the level has risen, but not too far") { try level(at: first) == 1 }
+                try eventually("the level has risen, but not too far") { try level(at: first) == 9 }
                 try node.stopWell()
                 node.extraArguments = []
                 try eventually("writes go on without \(node.name)") { writer.acknowledged.count > before + 5 }
@@ -51,19 +51,25 @@ extension ProcessTests {
             let written = writer.stop().acknowledged
             #expect(written == Array(1...written.count))
             for number in written { #expect(try cluster.nodes[number % 3].get("w\(number)") == "v\(number)") }
-            try eventually("all members can read more") { try level(at: first) ?? 0 > 1 }
+            try eventually("all members can read more") { try level(at: first) ?? 0 > 9 }
             let reached = try level(at: first) ?? 0
             let status = try Program.shell("Server cluster --endpoint :\(first.http)", folder: first.folder)
             #expect(status.output.contains(", feature level \(reached)\n"), "\(status.output)")
             // From here on a downgrade is refused.
             let last = cluster.nodes[2]
             try last.stopWell()
-            last.extraArguments = ["--feature-level", "1"]
+            last.extraArguments = ["--feature-level", "9"]
             try last.start()
             try eventually("it is refused: \(last.log)") {
                 first.log.contains(
-                    "it can read commands of feature level 1, the cluster uses those of level \(reached)")
+                    "it can read commands of feature level 9, the cluster uses those of level \(reached)")
             }
+        }
+
+        @Test func aLevelBelowTheLastReleaseIsRefusedAtTheStart() throws {
+            let folder = try TemporaryFolder()
+            let end = try Program.run(Program.server, ["config", "show", "--feature-level", "8"], folder: folder.path)
+            #expect(end.status != 0 && end.errors.contains("feature") && end.errors.contains(" 9"), "\(end.errors)")
         }
 
         private func level(at node: TestNode) throws -> Int? { try node.status()["featureLevel"] as? Int }

@@ -115,23 +115,23 @@ import Testing
             why.contains("(older or not reached: node3)") && why.contains("start") && why.contains("remove"), "\(why)")
     }
 
-    /// During an upgrade, a request for a producer ID fails at once, so the producer can continue without one.
-    @Test func aCommandThatDoesNotWaitIsRefusedAsSoonAsAnOlderMemberIsKnown() throws {
+    /// A client would time out first, and never learn which members are too old.
+    @Test func aCommandIsRefusedAsSoonAsAnOlderMemberIsKnown() throws {
         let node = try LoneHost(size: 3)
         try node.add(Self.group, ScriptedMachine())
+        node.host.adoptFeatureLevel(FeatureLevel.oldest)
         func propose() -> Answer<UInt64> {
             let answer = Answer<UInt64>()
             var proposal = Proposal(payload: [1], completion: answer.completion)
-            proposal.requiredLevel = 2
-            proposal.waitsForLevel = false
+            proposal.requiredLevel = FeatureLevel.supported
             node.inbox.post(.propose(Self.group, proposal))
             return answer
         }
-        node.host.noteSupport(of: node.members[1].id, level: 2)
+        node.host.noteSupport(of: node.members[1].id, level: FeatureLevel.supported)
         let early = propose()
         node.run(turns: 10)
         #expect(early.result == nil, "node3 was never heard; it may be new")
-        node.host.noteSupport(of: node.members[2].id, level: 1)
+        node.host.noteSupport(of: node.members[2].id, level: FeatureLevel.oldest)
         let late = propose()
         node.run(turns: 1)
         for answer in [early, late] {
@@ -141,6 +141,22 @@ import Testing
             }
             #expect(why.contains("(older or not reached: node3)"), "\(why)")
         }
+    }
+
+    /// A node that has just started gives its commands the newest form. The retry gets the form of the cluster's level.
+    @Test func aNodeThatDoesNotKnowTheLevelAsksForARetry() throws {
+        let node = try LoneHost(size: 3)
+        try node.add(Self.group, ScriptedMachine())
+        node.host.noteSupport(of: node.members[1].id, level: FeatureLevel.oldest)
+        #expect(!node.inbox.isKnownToLack(FeatureLevel.supported))
+        let answer = propose([1], level: FeatureLevel.supported, on: node)
+        node.run(turns: 1)
+        guard case .unavailable? = answer.error else {
+            Issue.record("\(String(describing: answer.result))")
+            return
+        }
+        node.host.adoptFeatureLevel(FeatureLevel.oldest)
+        #expect(node.inbox.isKnownToLack(FeatureLevel.supported))
     }
 
     private func propose(_ payload: [UInt8], level: UInt32, on node: LoneHost) -> Answer<UInt64> {
@@ -178,6 +194,7 @@ import Testing
         let machine = ScriptedMachine()
         try node.add(Self.group, machine)
         node.run(turns: 100)
+        node.host.noteSupport(of: node.members[0].id, level: FeatureLevel.supported + 1)
         let fenced = propose([1], level: FeatureLevel.supported + 1, on: node)
         node.run(turns: 5)
         #expect(fenced.result == nil)

@@ -17,7 +17,7 @@ extension KeyspaceReplica {
 
     fileprivate func run(countingOnce steps: [TransactionStep]) throws -> KeyspaceAnswer.Outcome {
         _ = try deferrals(
-            KeyValueCommand(.transaction(KeyTransaction(then: steps)), session: nil, countsValuesOnce: true))
+            KeyValueCommand(.transaction(KeyTransaction(then: steps)), session: nil))
         return try answer().outcome
     }
 }
@@ -63,13 +63,13 @@ extension KeyspaceReplica {
         }
         var (first, again, fresh) = (KeyValueWrites(), KeyValueWrites(), KeyValueWrites())
         for operation in operations {
-            try first.append(operation, in: old, countsValuesOnce: old != nil)
-            try fresh.append(operation, in: new, countsValuesOnce: true)
+            try first.append(operation, in: old)
+            try fresh.append(operation, in: new)
         }
-        for write in first.drain().flatMap(\.writes) { again.append(write, in: new, countsValuesOnce: true) }
+        for write in first.drain().flatMap(\.writes) { again.append(write, in: new) }
         let (found, expected) = (again.drain(), fresh.drain())
         #expect(found.map(\.payload) == expected.map(\.payload))
-        #expect(found.allSatisfy { $0.requiredLevel == FeatureLevel.writeChains && $0.isAnsweredEach })
+        #expect(found.allSatisfy { $0.requiredLevel == FeatureLevel.oldest && $0.isAnsweredEach })
     }
 
     @Test func aChainedCommandHasItsBytes() throws {
@@ -84,8 +84,14 @@ extension KeyspaceReplica {
         #expect(Array(bytes[40..<53]) == [0x66, 5, 2, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1])
         #expect(Array(bytes[53...].dropLast(2)) == step)
         #expect(CommandList.encode(try #require(CommandList.decode(bytes[...])).commands) == bytes)
-        let older = CommandList.encode([KeyValueCommand(request, session: nil, countsValuesOnce: false)])
-        #expect(Array(older[40..<45]) == [6, 0, 0, 1, 0])
+    }
+
+    @Test func aRequestOfAnOldLogHasNoChainAndCountsEveryValue() throws {
+        let request = KeyspaceRequest.transaction(KeyTransaction(then: [.range(RangeQuery(.key([7])))]))
+        let bytes = CommandList.encode([KeyValueCommand(action: .request(request))])
+        #expect(Array(bytes[40..<45]) == [6, 0, 0, 1, 0])
+        let command = try #require(CommandList.decode(bytes[...])?.commands.first)
+        #expect(command.chain == nil && !command.countsValuesOnce)
     }
 
     @Test func onlyAMarkedRequestCountsNetSizes() throws {

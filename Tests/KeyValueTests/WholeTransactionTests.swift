@@ -108,7 +108,7 @@ extension KeyspaceAnswer.Outcome {
     @Test func onlyATransactionThatCouldFallShortNeedsTheLevel() {
         func level(_ step: TransactionStep) -> UInt32 {
             let transaction = KeyTransaction(then: [], else: [.transaction(KeyTransaction(then: [step]))])
-            return KeyValueCommand(.transaction(transaction.whole), session: nil, countsValuesOnce: true).requiredLevel
+            return KeyValueCommand(.transaction(transaction.whole), session: nil).requiredLevel
         }
         let marked: [TransactionStep] = [
             .range(RangeQuery(jobs)), .increment(key: [1], by: 1), .putting("k", "v", .after(milliseconds: 1)),
@@ -117,7 +117,7 @@ extension KeyspaceAnswer.Outcome {
             .getting("k"), .range(RangeQuery(jobs, content: .count)), .putting("k", "v"), .delete(jobs),
         ]
         #expect(marked.allSatisfy { level($0) == FeatureLevel.wholeTransactions })
-        #expect(unmarked.allSatisfy { level($0) == FeatureLevel.writeChains })
+        #expect(unmarked.allSatisfy { level($0) == FeatureLevel.oldest })
     }
 
     /// Logs and sessions hold these bytes, so they must never change.

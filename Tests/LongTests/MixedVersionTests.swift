@@ -102,48 +102,43 @@ import Testing
         }
     }
 
-    /// Settings that only spell a default work at once. Compaction waits for level 7, and then cleans old records.
-    @Test func compactionWaitsForTheLastNodeAndThenCleansWhatTheLastReleaseWrote() throws {
+    /// A node that the last release holds at level 8 says in its handshake what the release before it says.
+    @Test(arguments: ["tcp", "grpc"])
+    func anOlderClusterRefusesARollingUpgradeAndOpensAfterAStop(transport: String) throws {
         let cluster = try TestCluster()
         let old = try lastRelease(folder: cluster.folder.path)
-        for node in cluster.nodes { (node.executable, node.extraArguments) = (old, ["--feature-level", "6"]) }
-        try cluster.start()
-        let (first, new) = (cluster.nodes[0], Program.server)
-        #expect(try settledLevel(first) == 6)
-        try succeed(old, "topics create state --replication-factor 3", at: first)
-        try succeed(old, "produce --topic state --key-separator = --message a=1 --message b=2 --message a=3", at: first)
-        try succeed(old, "produce --topic state --key b --message 4 --count 100 --compression zstd", at: first)
-
-        try upgrade(first)
-        let defaults = "--set cleanup.policy=delete --set retention.ms=\(Int64.max)"
-        try succeed(new, "topics create plain \(defaults)", at: first)
-        let refused = try run(new, "topics create refused --set cleanup.policy=compact", at: first)
-        #expect(refused.status != 0 && refused.errors.contains("feature level 7"), "\(refused.errors)")
-        #expect(try succeed(old, "topics describe plain", at: cluster.nodes[1]).contains("retention.ms=-1 "))
-        try expectEqualState(of: "controller", on: cluster.nodes)
-
-        for node in cluster.nodes.dropFirst() { try upgrade(node) }
-        try eventually("the level has risen") { try settledLevel(first) >= 7 }
-        try succeed(new, "topics alter state --set cleanup.policy=compact --set segment.ms=1", at: first)
+        let options = ["--transport", transport]
         for node in cluster.nodes {
-            try eventually("\(node.name) has cleaned the topic") {
-                try node.metric(#"strata_compaction_base_bytes{topic="state"}"#) > 0
-                    && node.metric(#"strata_compaction_dirty_bytes{topic="state"}"#) == 0
-            }
+            (node.executable, node.extraArguments) = (old, options + ["--feature-level", "8"])
         }
-        #expect(try succeed(old, "topics list", at: first) == "plain\nstate\n")
-        let consume = "consume --topic state --exit-at-end"
-        for program in [new, old] {
-            #expect(try succeed(program, "\(consume) --from-beginning", at: first) == "3\n4\n")
-            #expect(try succeed(program, "\(consume) --offset 50", at: first) == "4\n")
-        }
-    }
+        try cluster.start()
+        let (first, second, new) = (cluster.nodes[0], cluster.nodes[1], Program.server)
+        #expect(try settledLevel(first) == 8)
+        try succeed(old, "topics create state --replication-factor 3", at: first)
+        try succeed(old, "produce --topic state --message a --message b", at: first)
 
-    private func upgrade(_ node: TestNode) throws {
-        try node.stopWell()
-        (node.executable, node.extraArguments) = (Program.server, [])
-        try node.start()
-        try eventually("\(node.name) has caught up", seconds: 60) { try node.curl("HOST/readyz").status == 200 }
+        try first.stopWell()
+        (first.executable, first.extraArguments) = (new, options)
+        try first.start()
+        for node in [first, second] {
+            try eventually("\(node.name) tells the way to upgrade") { node.log.contains("stop all nodes once") }
+        }
+        try second.put("meanwhile", "kept")
+        #expect(try first.curl("HOST/readyz").status == 503)
+
+        let joiner = try TestNode(name: "joiner", folder: cluster.folder.path)
+        (joiner.executable, joiner.extraArguments) = (old, ["--feature-level", "8", "--join"])
+        joiner.peers = [first.grpc]
+        try joiner.start()
+        defer { try? joiner.kill() }
+        try eventually("an older node can't join") { joiner.log.contains("stop all nodes once") }
+
+        for node in cluster.nodes { try node.stopWell() }
+        for node in cluster.nodes { (node.executable, node.extraArguments) = (new, options) }
+        try cluster.start()
+        #expect(try settledLevel(first) == highestLevel(of: new))
+        #expect(try first.curlUntilServed("HOST/v1/kv/meanwhile").body == "kept")
+        #expect(try succeed(new, "consume --topic state --exit-at-end --from-beginning", at: first) == "a\nb\n")
     }
 
     /// Runs a command whose words have no spaces.
@@ -172,10 +167,8 @@ import Testing
             ).status == 0 && node.status()["leader"] as? String == node.name
         }
         try writeWithRevisions(at: node)
-        if try node.status()["featureLevel"] as? Int ?? 0 >= 7 {
-            try writeToDatabases(at: node)
-            try await load.transact()
-        }
+        try writeToDatabases(at: node)
+        try await load.transact()
         try await load.waitForProgress()
     }
 

@@ -62,7 +62,7 @@ final class NumberedLoad: Sendable {
         }
     }
 
-    /// Aborts one transaction and commits another, each with a record of a new key. Needs feature level 7.
+    /// Aborts one transaction and commits another, each with a record of a new key.
     func transact() async throws {
         struct Abort: Error {}
         let number = commits.load(ordering: .relaxed)

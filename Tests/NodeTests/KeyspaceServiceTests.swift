@@ -35,8 +35,8 @@ import Testing
         let before = node.lastIndex
         for request in [.transaction(KeyTransaction(then: [put(1)])), reading(.all), .listLeases] {
             let error = #expect(throws: RequestError.self) { try node.perform(request) }
-            guard case .invalid(.unsupported, let why)? = error else { throw error ?? .unknown("it was served") }
-            #expect(why.contains("feature level 6"))
+            guard case .unavailable(let why)? = error else { throw error ?? .unknown("it was served") }
+            #expect(why.contains("feature level 9"))
         }
         node.run(milliseconds: 2000)
         #expect(node.lastIndex == before)

@@ -148,26 +148,4 @@ import Testing
             try run.cutPower(of: run.nodes)
         }
     }
-
-    /// Older members could not read such a setting. One that has its default value needs no entry.
-    @Test func newSettingsWaitForTheirFeatureLevel() throws {
-        let cluster = try SimulatedCluster(seed: 66, featureLevel: FeatureLevel.compaction - 1)
-        try #require(cluster.world.run(for: 10_000_000_000) { cluster.hasConverged })
-        let node = try #require(cluster.nodes[0].node)
-        let plain = try CompactionRun.changes(["cleanup.policy": "delete", "retention.ms": "\(Int64.max)"])
-        let compact = try CompactionRun.changes(["cleanup.policy": "compact"])
-        try cluster.ask {
-            $0.broker.createTopic(
-                NewTopic(name: "a", partitions: 1, settings: plain), ifNotExists: true, completion: $1)
-        }
-        try cluster.ask { $0.broker.changeTopic("a", replicationFactor: 0, settings: plain, completion: $1) }
-        let refusals: [Result<Void, RequestError>] = try cluster.answers(to: 2) { number, done in
-            let topic = NewTopic(name: "b", partitions: 1, settings: compact)
-            if number == 0 { return node.broker.createTopic(topic, ifNotExists: false, completion: done) }
-            node.broker.changeTopic("a", replicationFactor: 0, settings: compact, completion: done)
-        }
-        for refusal in refusals { #expect("\(refusal)".contains("level"), "\(refusal)") }
-        let settings = try #require(node.topics.record("a")).settings
-        #expect(node.topics.record("b") == nil && !settings.compacts && settings.retentionMilliseconds == nil)
-    }
 }

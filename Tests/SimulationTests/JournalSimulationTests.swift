@@ -7,6 +7,7 @@ import SegmentedLog
 import SimulatedIO
 import StrataNode
 import SuiteTraits
+import Synchronization
 import Testing
 
 @testable import NodeSimulation
@@ -24,11 +25,24 @@ import Testing
             seed: UInt64, size: Int = 3, featureLevel: UInt32 = FeatureLevel.supported,
             configure: @escaping (inout Node.Options) -> Void = { _ in }
         ) throws {
-            cluster = try SimulatedCluster(seed: seed, size: size, featureLevel: featureLevel, configure: configure)
+            cluster = try SimulatedCluster(seed: seed, size: size, configure: configure)
             world.run(for: 10 * second, until: { [cluster] in cluster.leader != nil })
+            if featureLevel < FeatureLevel.supported { createTopic(thenGoBackTo: featureLevel) }
             oracle.create(in: cluster)
             world.run(for: 3 * second)
             produce(300)
+        }
+
+        /// Topics can't be created at an older level, so the nodes go back to it as soon as one has the topic.
+        private func createTopic(thenGoBackTo level: UInt32) {
+            let nodes = cluster.nodes.compactMap(\.node)
+            world.run(for: 3 * second) { nodes.allSatisfy { $0.host.inbox.allows(FeatureLevel.supported) } }
+            nodes[0].broker.createTopic(name: TopicOracle.topic, partitions: 8, ifNotExists: false) { _ in }
+            world.run(for: 3 * second) { nodes.contains { $0.topics.record(TopicOracle.topic) != nil } }
+            for node in nodes {
+                node.host.noteSupport(of: cluster.nodes[0].member.id, level: level)
+                node.host.inbox.featureLevel.store(level, ordering: .relaxed)
+            }
         }
 
         func produce(_ count: Int) {
@@ -191,7 +205,7 @@ import Testing
     }
 
     @Test func aStoppedNodeAndAnOlderClusterHaveNoJournal() throws {
-        let (stopped, older) = (try Run(seed: 4), try Run(seed: 4, featureLevel: FeatureLevel.journal - 1))
+        let (stopped, older) = (try Run(seed: 4), try Run(seed: 4, featureLevel: FeatureLevel.oldest - 1))
         for node in stopped.cluster.nodes {
             #expect(try node.fileSystem.exists(Self.path))
             node.stop()

@@ -21,8 +21,8 @@ import Testing
     }
 
     /// Writes keys in both forms, and counts those that the follower's store lacks at the moment of the answer.
-    private func unseenWrites(seed: UInt64, level: UInt32, isLevelKnown: Bool = true) throws -> Int {
-        let cluster = try SimulatedCluster(seed: seed, featureLevel: level)
+    private func unseenWrites(seed: UInt64, isLevelKnown: Bool = true) throws -> Int {
+        let cluster = try SimulatedCluster(seed: seed)
         let node = try #require(try follower(of: cluster).node)
         let store = try #require(node.store)
         if !isLevelKnown { cluster.leader?.node?.host.inbox.featureLevel.store(0, ordering: .relaxed) }
@@ -42,16 +42,12 @@ import Testing
     }
 
     @Test(arguments: 0..<4 as Range<UInt64>) func aFollowerShowsTheWriteThatItAnswers(seed: UInt64) throws {
-        #expect(try unseenWrites(seed: seed, level: FeatureLevel.supported) == 0)
+        #expect(try unseenWrites(seed: seed) == 0)
     }
 
     /// After a power cut, the keys may have a leader before the controller has.
     @Test func aLeaderThatDoesNotKnowTheLevelYetSendsTheIndex() throws {
-        #expect(try unseenWrites(seed: 0, level: FeatureLevel.supported, isLevelKnown: false) == 0)
-    }
-
-    @Test func anOlderLevelGetsAnswersWithoutAnIndex() throws {
-        #expect(try unseenWrites(seed: 0, level: 6) > 0)
+        #expect(try unseenWrites(seed: 0, isLevelKnown: false) == 0)
     }
 
     @Test func aFollowerKnowsTheTopicThatItCreated() throws {

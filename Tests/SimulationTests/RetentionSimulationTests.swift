@@ -142,7 +142,7 @@ import Testing
     }
 
     /// That holds during an upgrade too, while older members take a missing setting for a week.
-    @Test(arguments: [1, 9, FeatureLevel.supported])
+    @Test(arguments: [9, FeatureLevel.supported])
     func aNewTopicKeepsItsRecords(level: UInt32) throws {
         let run = try Run(seed: 1, settings: [:], featureLevel: level)
         run.produce(for: 2 * Self.second)

@@ -18,7 +18,7 @@ struct TimeBounds {
     /// Each write starts a process, so the bound is loose.
     @Test func aRollingUpgradeHardlyInterruptsWrites() throws {
         let cluster = try TestCluster()
-        for node in cluster.nodes { node.extraArguments = ["--feature-level", "1"] }
+        for node in cluster.nodes { node.extraArguments = ["--feature-level", "9"] }
         try cluster.start()
         let writer = NumberedWriter(cluster.nodes, retries: true)
         defer { _ = writer.stop() }

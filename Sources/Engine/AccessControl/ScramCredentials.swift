@@ -50,18 +50,6 @@ extension AccessChange {
     /// Whether the change sets a password with credentials for SCRAM.
     package var hasScram: Bool { password?.scram != nil }
 
-    /// This change without its SCRAM credentials, for members that are too old to read them.
-    package var withoutScram: AccessChange {
-        guard var password else { return self }
-        password.scram = nil
-        return switch self {
-        case .bootstrap(let name, _): .bootstrap(name: name, password: password)
-        case .addUser(let name, _, let roles): .addUser(name: name, password: password, roles: roles)
-        case .changeUser(let name, _, let roles): .changeUser(name: name, password: password, roles: roles)
-        case .removeUser, .addToken, .revokeToken, .setRole, .removeRole: self
-        }
-    }
-
     private var password: PasswordHash? {
         switch self {
         case .bootstrap(_, let password): password

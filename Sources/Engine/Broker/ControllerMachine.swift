@@ -127,10 +127,11 @@ package final class ControllerMachine: StateMachine {
             return BrokerLimits.check(topic: name, partitions: partitions) ?? checkBudget(command, in: view.current)
         case .featureLevel(let level):
             return level <= FeatureLevel.supported ? nil : Self.unreadable("a feature level of \(level)")
-        case .access:
+        case .access(let change):
             let state = view.current
-            guard state.accessFence == nil, state.featureLevel < command.requiredLevel else { return state.accessFence }
-            return .unavailable("the command needs feature level \(command.requiredLevel); try again")
+            if let refusal = state.accessFence { return refusal }
+            guard change.hasScram, state.featureLevel < FeatureLevel.scram else { return nil }
+            return .unavailable("the command needs feature level \(FeatureLevel.scram); try again")
         case .membership, .topics: return checkBudget(command, in: view.current)
         }
     }

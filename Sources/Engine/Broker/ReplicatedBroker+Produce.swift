@@ -67,7 +67,7 @@ extension ReplicatedBroker {
     /// Validates a batch against the broker's limits. The topic's own size limit applies later,
     /// to the batch as it is stored.
     private func admit(_ batch: [UInt8], to settings: TopicSettings) throws(RequestError) -> RecordBatchView {
-        let isRaised = batch.count > BrokerLimits.batchBytesMax && inbox.allows(FeatureLevel.kafkaSettings)
+        let isRaised = batch.count > BrokerLimits.batchBytesMax && inbox.allows(FeatureLevel.oldest)
         let bytesMax = isRaised ? BrokerLimits.raisedBatchBytesMax : BrokerLimits.batchBytesMax
         let admitted: RecordBatchView
         do {

@@ -8,10 +8,11 @@ extension ReplicatedBroker {
     package func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
-        let topic = topic.withRetention(orElse: defaultRetention ?? noRetention)
+        var topic = topic.withRetention(orElse: defaultRetention ?? noRetention)
+        topic.settings = readable(topic.initialSettings.changes)
         if let error = check(topic) { return completion(.failure(error)) }
         if topics.record(topic.name) == nil, let error = refusalOfPartitions { return completion(.failure(error)) }
-        propose(command(creating: topic), olderForm: olderForm(of: topic)) { result in
+        propose(command(creating: topic)) { result in
             switch result {
             case .failure(.invalid(.topicExists, _)) where ifNotExists: completion(.success(()))
             default: completion(result)
@@ -21,8 +22,13 @@ extension ReplicatedBroker {
 
     /// The value of `retention.ms` for no limit. Members below the level would take a missing one for a week.
     private var noRetention: UInt64? {
-        let meansAWeek = inbox.allows(FeatureLevel.topicPlacement) && !inbox.allows(FeatureLevel.lastingRecords)
-        return meansAWeek ? TopicSettings.unlimited : nil
+        inbox.isKnownToLack(FeatureLevel.lastingRecords) ? TopicSettings.unlimited : nil
+    }
+
+    /// Leaves out the changes that have no effect yet, and that some member can't read. Kafka's AlterConfigs resets
+    /// every setting that it does not name.
+    private func readable(_ changes: [TopicSettings.Change]) -> [TopicSettings.Change] {
+        inbox.isKnownToLack(FeatureLevel.ownTopicSettings) ? changes.filter { !$0.isDefaultOfOwnSetting } : changes
     }
 
     private func command(creating topic: NewTopic) -> ControllerCommand {
@@ -43,25 +49,6 @@ extension ReplicatedBroker {
     private func check(replicas names: [String]) -> RequestError? {
         guard names.isEmpty || Set(nodes(named: names)).count < names.count else { return nil }
         return .invalid(.invalidAssignment, "give each partition one or more brokers that exist, each of them once")
-    }
-
-    /// The command for members of older versions. The oldest ones know only topics with default options.
-    private func olderForm(of topic: NewTopic) -> [UInt8]? {
-        guard topic.replicas.isEmpty, let settings = olderForm(of: topic.initialSettings.changes) else { return nil }
-        var older = topic
-        older.settings = settings
-        if let readable = ifAllowed(command(creating: older)) { return readable }
-        guard topic.replicationFactor == 0, settings.isEmpty else { return nil }
-        return ControllerCommand.createTopic(name: topic.name, partitions: topic.partitions).encoded
-    }
-
-    private func olderForm(of changes: [TopicSettings.Change]) -> [TopicSettings.Change]? {
-        let level = [FeatureLevel.kafkaSettings, FeatureLevel.compaction].first(where: inbox.allows)
-        return TopicSettings.Change.olderForm(of: changes, level: level ?? FeatureLevel.topicFlush)
-    }
-
-    private func ifAllowed(_ command: ControllerCommand) -> [UInt8]? {
-        inbox.allows(command.requiredLevel) ? command.encoded : nil
     }
 
     /// The replicas that a partition gets with a replication factor; 0 is the default factor.
@@ -89,18 +76,15 @@ extension ReplicatedBroker {
     }
 
     private func propose(
-        _ command: ControllerCommand, olderForm: [UInt8]? = nil,
-        completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
+        _ command: ControllerCommand, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void
     ) {
         // Without the controller, the request would wait here until the client has no time left to try another node.
         guard !inbox.counters.lacksController.load(ordering: .relaxed) else {
             return completion(.failure(.unavailable("this node can't reach the controller's leader; ask another")))
         }
-        var proposal = Proposal(payload: command.encoded) { completion($0.map { _ in }) }
-        proposal.requiredLevel = command.requiredLevel
-        proposal.olderForm = olderForm
-        // A client would time out first, and never learn which members are too old for its settings.
-        proposal.waitsForLevel = olderForm != nil || command.requiredLevel < FeatureLevel.compaction
+        let proposal = Proposal(payload: command.encoded, requiredLevel: command.requiredLevel) {
+            completion($0.map { _ in })
+        }
         inbox.post(.propose(.controller, proposal))
     }
 }
@@ -123,11 +107,9 @@ extension ReplicatedBroker {
                 change.key == .retentionMilliseconds ? .init(change.key, change.value ?? noRetention) : change
             }
             if let error = check(settings, factor: replicationFactor, of: topic) { return completion(.failure(error)) }
-            func command(_ settings: [TopicSettings.Change]) -> ControllerCommand {
-                .topics(.change(id: topic.id, replicationFactor: replicationFactor, settings: settings))
-            }
-            let older = olderForm(of: settings).flatMap { ifAllowed(command($0)) }
-            propose(command(settings), olderForm: older, completion: completion)
+            let change = TopicCommand.change(
+                id: topic.id, replicationFactor: replicationFactor, settings: readable(settings))
+            propose(.topics(change), completion: completion)
         }
     }
 
@@ -165,13 +147,6 @@ extension ReplicatedBroker {
         find(name, completion) { [self, replicas] topic in
             let command = ControllerCommand.topics(.place(id: topic.id, partition: partition, replicas: replicas))
             guard isDryRun else { return propose(command, completion: completion) }
-            guard inbox.allows(command.requiredLevel) else {
-                return completion(
-                    .failure(
-                        .unavailable(
-                            "partitions can be placed from feature level \(command.requiredLevel) on; start the "
-                                + "members that are down, and upgrade those that are older")))
-            }
             var after = controller.current
             completion(after.apply(command, at: topic.id).result.map { _ in })
         }

@@ -13,7 +13,7 @@ package struct CoordinatorSettings: Hashable, Sendable {
     package var transactionTimeoutMsMax: Int32 = TransactionLimits.timeoutMsMax
     /// How long a group without members keeps its offsets; `UInt64.max` for no limit.
     package var retentionMs: UInt64 = GroupLimits().retentionMs
-    /// Whether evicted transactional ids go to the ``IDArchive``. It needs feature level 9.
+    /// Whether evicted transactional ids go to the ``IDArchive``. Only commands of old logs lack it.
     package var archivesIDs: Bool = false
     /// Whether evicted groups go to the ``GroupArchive``. It needs feature level 10, and implies ``archivesIDs``.
     package var archivesGroups: Bool = false

@@ -77,16 +77,13 @@ package final class ReplicatedGroups: ConsumerGroupService {
         return status.term
     }
 
-    /// The settings that this node puts in front of its commands; nil while some member could not read them.
-    var settings: CoordinatorSettings? {
-        guard inbox.allows(FeatureLevel.coordinatorSettings) else { return nil }
+    /// The settings that this node puts in front of its commands.
+    var settings: CoordinatorSettings {
         var settings = ownSettings
-        settings.archivesIDs = inbox.allows(FeatureLevel.archivedIDs)
+        settings.archivesIDs = true
         settings.archivesGroups = inbox.allows(FeatureLevel.archivedGroups)
         return settings
     }
-
-    func payload(of command: [UInt8]) -> [UInt8] { settings?.encoded(before: command) ?? command }
 
     // MARK: requests to the leader
 
@@ -173,7 +170,9 @@ package final class ReplicatedGroups: ConsumerGroupService {
         _ command: GroupCommand, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) -> Proposal {
         // Never forward: the command depends on this leader's time and sessions.
-        var proposal = Proposal(payload: payload(of: command.encoded), mayForward: false, completion: completion)
+        var proposal = Proposal(
+            payload: settings.encoded(before: command.encoded), mayForward: false, requiredLevel: FeatureLevel.oldest,
+            completion: completion)
         proposal.isChecked = true
         return proposal
     }
@@ -272,19 +271,14 @@ package final class ReplicatedGroups: ConsumerGroupService {
         _ changes: KafkaHeartbeat, mayRead: @escaping @Sendable (String) -> Bool,
         completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void
     ) {
-        heartbeat(changes.heartbeat, completion) { [inbox, directory] groups, leadership in
-            guard inbox.allows(FeatureLevel.kafkaMembers) else { return .failure(Self.hasOlderNodes) }
-            return Result { () throws(GroupError) in
+        heartbeat(changes.heartbeat, completion) { [directory] groups, leadership in
+            Result { () throws(GroupError) in
                 try groups.completing(changes) { (pattern) throws(GroupError) in
                     try leadership.patterns.topics(matching: pattern, in: directory).filter(mayRead)
                 }
             }.mapError { RequestError($0) }
         }
     }
-
-    private static let hasOlderNodes: RequestError = .invalid(
-        .unsupported,
-        "group.protocol=consumer needs feature level \(FeatureLevel.kafkaMembers); upgrade all nodes, or use classic")
 
     /// - Parameter complete: returns the heartbeat with all that the leader knows of its member.
     private func heartbeat(

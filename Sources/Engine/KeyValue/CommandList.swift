@@ -36,15 +36,18 @@ struct KeyValueCommand {
     /// The feature level that this command needs.
     var requiredLevel: UInt32 {
         if case .request(let request) = action, request.isWhole { return FeatureLevel.wholeTransactions }
-        guard chain == nil, !countsValuesOnce else { return FeatureLevel.writeChains }
         return switch action {
-        case .write, .increment, .openSession, .closeSession: 0
-        case .deleteCounting: FeatureLevel.countingDelete
-        case .openOwnedSession: FeatureLevel.accessControl
-        case .request(.transaction(let transaction)) where transaction.namesDatabases: FeatureLevel.databases
-        case .request where isReserving: FeatureLevel.reservations
-        case .maintenance(.dropDeadlines): FeatureLevel.droppedDeadlines
-        case .request, .conditionalPut, .maintenance, .expiringWrite: FeatureLevel.keyspace
+        case .write, .increment, .openSession, .closeSession: needsSecondForm ? FeatureLevel.oldest : 0
+        default: FeatureLevel.oldest
+        }
+    }
+
+    /// Whether only a list of the second form can hold this command.
+    var needsSecondForm: Bool {
+        switch action {
+        case .write, .increment, .openSession, .closeSession, .deleteCounting, .openOwnedSession:
+            chain != nil || countsValuesOnce
+        case .request, .conditionalPut, .maintenance, .expiringWrite: true
         }
     }
 
@@ -140,7 +143,7 @@ enum CommandList {
     }
 
     static func encode(_ commands: [KeyValueCommand]) -> [UInt8] {
-        let isSecond = commands.contains { $0.requiredLevel >= FeatureLevel.keyspace }
+        let isSecond = commands.contains(where: \.needsSecondForm)
         var bytes = header(isSecond ? .second : .first, count: commands.count)
         for command in commands { append(command, to: &bytes) }
         return bytes
@@ -299,7 +302,7 @@ enum CommandList {
         commands.reserveCapacity(min(Int(count), payload.count / 5))
         while !reader.isAtEnd {
             guard let body = reader.readCounted(), let command = decodeOne(body),
-                stamp.keyspace != nil || command.requiredLevel < FeatureLevel.keyspace
+                stamp.keyspace != nil || !command.needsSecondForm
             else { return nil }
             commands.append(command)
         }
@@ -420,7 +423,7 @@ extension CommandList {
         /// Empty until the first command.
         private(set) var payload: [UInt8] = []
         private(set) var count: Int = 0
-        private(set) var requiredLevel: UInt32 = FeatureLevel.keyspace
+        private(set) var requiredLevel: UInt32 = FeatureLevel.oldest
 
         var byteCount: Int { payload.count }
 
@@ -430,21 +433,20 @@ extension CommandList {
         }
 
         /// Appends a put with a condition as a transaction of one step.
-        mutating func append(_ put: BorrowedPut, in chain: ChainID?, countsValuesOnce: Bool) {
-            countCommand(ofLevel: chain != nil || countsValuesOnce ? FeatureLevel.writeChains : FeatureLevel.keyspace)
-            let start = begin(.request, session: nil, chain: chain, countsValuesOnce: countsValuesOnce, in: &payload)
+        mutating func append(_ put: BorrowedPut, in chain: ChainID?) {
+            countCommand(ofLevel: FeatureLevel.oldest)
+            let start = begin(.request, session: nil, chain: chain, countsValuesOnce: true, in: &payload)
             put.encode(into: &payload)
             endCommand(at: start, in: &payload)
         }
 
         /// Appends a command of an earlier list, in another chain. Its session and its action stay as they are.
-        mutating func append(_ write: EncodedWrite, in chain: ChainID?, countsValuesOnce: Bool) {
+        mutating func append(_ write: EncodedWrite, in chain: ChainID?) {
             let first = write.bytes[0]
-            let countsOnce = countsValuesOnce && first & kindMask == Kind.request.rawValue
-            countCommand(ofLevel: max(write.requiredLevel, chain != nil || countsOnce ? FeatureLevel.writeChains : 0))
+            countCommand(ofLevel: write.requiredLevel)
             let start = payload.count
             payload.append(littleEndian: UInt32(0))
-            payload.append(first & ~chainFlag | (chain == nil ? 0 : chainFlag) | (countsOnce ? valuesOnceFlag : 0))
+            payload.append(first & ~chainFlag | (chain == nil ? 0 : chainFlag))
             payload.append(contentsOf: write.bytes[1..<offsets(after: first).chain])
             if let chain { CommandList.append(chain, to: &payload) }
             payload.append(contentsOf: write.bytes[offsets(after: first).action...])

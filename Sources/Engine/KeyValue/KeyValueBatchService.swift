@@ -74,16 +74,10 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
     /// This node's watches; nil if the store could not be opened.
     var watches: WatchHub? { get }
 
-    /// Whether the cluster has ``FeatureLevel/writeChains``.
-    var allowsChains: Bool { get }
-
     /// Whether history is on, as far as this node has applied the log.
     var keepsHistory: Bool { get }
 
-    /// Whether the cluster's feature level is known to have transactions, but not ``FeatureLevel/databases``.
-    var hasOneDatabase: Bool { get }
-
-    /// Whether the cluster's feature level is known to have transactions, but not ``FeatureLevel/wholeTransactions``.
+    /// Whether the cluster is known to lack ``FeatureLevel/wholeTransactions``.
     /// While the level is unknown, a whole transaction waits for it.
     var lacksWholeTransactions: Bool { get }
 
@@ -97,9 +91,7 @@ extension KeyValueBatchService {
     package func withValuesAtOnce(
         of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
     ) -> Int { 0 }
-    package var allowsChains: Bool { false }
     package var keepsHistory: Bool { false }
-    package var hasOneDatabase: Bool { false }
     package var lacksWholeTransactions: Bool { false }
     package var census: KeyCensus? { nil }
     package func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? { nil }

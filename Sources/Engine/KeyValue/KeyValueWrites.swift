@@ -51,7 +51,7 @@ package struct WriteRun: Sendable {
 
     init(_ batch: WriteBatch, milliseconds: Int64) {
         payload = CommandList.encode([KeyValueCommand(action: .expiringWrite(batch, milliseconds: milliseconds))])
-        (count, requiredLevel) = (batch.count, FeatureLevel.keyspace)
+        (count, requiredLevel) = (batch.count, FeatureLevel.oldest)
     }
 
     /// Creates a run whose commands are answered one by one.
@@ -114,10 +114,8 @@ package struct KeyValueWrites {
     /// Creates an empty collection.
     package init() {}
 
-    /// Adds a put, and copies its bytes. The next method explains the other parameters.
-    package mutating func append(
-        _ put: BorrowedPut, in chain: ChainID? = nil, countsValuesOnce: Bool = false
-    ) throws(RequestError) {
+    /// Adds a put, and copies its bytes. The next method explains `chain`.
+    package mutating func append(_ put: BorrowedPut, in chain: ChainID? = nil) throws(RequestError) {
         if let milliseconds = put.milliseconds, !(1...BorrowedPut.timeToLiveMax).contains(milliseconds) {
             throw .invalid(
                 .notAnInteger, "a time to live has 1 to \(BorrowedPut.timeToLiveMax) ms, not \(milliseconds)")
@@ -128,7 +126,7 @@ package struct KeyValueWrites {
         }
         if let problem = KeyValueLimits.check(key: put.key, valueBytes: put.value.count) { throw problem }
         beginCommand(CommandTraits(addsData: true), bytes: put.byteCount)
-        if put.isConditional { return list.append(put, in: chain, countsValuesOnce: countsValuesOnce) }
+        if put.isConditional { return list.append(put, in: chain) }
         var batch = WriteBatch()
         batch.putRow(key: put.key, value: put.value)
         let action: KeyValueCommand.Action =
@@ -140,13 +138,9 @@ package struct KeyValueWrites {
     ///
     /// An entry limits the work that applying it may cause, and defers the writes beyond it. A write that may be
     /// deferred, and any write in a chain, is answered by ``RunAnswer/each(_:)``.
-    /// - Parameters:
-    ///   - chain: keeps a connection's writes in order: once one is deferred, the later ones are too (decision 21).
-    ///   - countsValuesOnce: see ``KeyValueCommand/countsValuesOnce``. Like `chain`, it needs
-    ///     ``KeyValueBatchService/allowsChains``.
-    package mutating func append(
-        _ operation: KeyOperation, in chain: ChainID? = nil, countsValuesOnce: Bool = false
-    ) throws(RequestError) {
+    /// - Parameter chain: keeps a connection's writes in order: once one is deferred, the later ones are too
+    ///   (decision 21).
+    package mutating func append(_ operation: KeyOperation, in chain: ChainID? = nil) throws(RequestError) {
         // The buffers are copied before each call returns.
         switch operation {
         case .write(.put(let key, let value), nil):
@@ -161,25 +155,19 @@ package struct KeyValueWrites {
             }
         default: break
         }
-        var command = try KeyValueCommand(operation, countsValuesOnce: countsValuesOnce)
+        var command = try KeyValueCommand(operation)
         command.chain = chain
-        let level = command.requiredLevel
-        guard level >= FeatureLevel.keyspace else {
+        guard command.needsSecondForm else {
             endRun()
             return runs.append(WriteRun(command))
         }
         let traits = CommandTraits(addsData: command.grows, isReserving: command.isReserving)
-        addCommand(traits, ofLevel: level, bytes: operation.byteCount, hasChains: countsValuesOnce || chain != nil) {
-            $0.append(command)
-        }
+        addCommand(traits, bytes: operation.byteCount) { $0.append(command) }
     }
 
     /// Adds a write of an earlier run again. It is answered by ``RunAnswer/each(_:)``, with or without a chain.
-    package mutating func append(_ write: EncodedWrite, in chain: ChainID?, countsValuesOnce: Bool) {
-        let hasChains = countsValuesOnce || chain != nil
-        addCommand(write.traits, ofLevel: write.requiredLevel, bytes: write.byteCount, hasChains: hasChains) {
-            $0.append(write, in: chain, countsValuesOnce: countsValuesOnce)
-        }
+    package mutating func append(_ write: EncodedWrite, in chain: ChainID?) {
+        addCommand(write.traits, bytes: write.byteCount) { $0.append(write, in: chain) }
     }
 
     /// Removes and returns all runs.
@@ -188,16 +176,11 @@ package struct KeyValueWrites {
         return exchange(&runs, with: [])
     }
 
-    private mutating func addCommand(
-        _ traits: CommandTraits, ofLevel level: UInt32, bytes: Int, hasChains: Bool,
-        encode: (inout CommandList.Builder) -> Void
-    ) {
-        // A cluster that lacks the level refuses the whole run.
-        let standsAlone = traits.isReserving || level > FeatureLevel.keyspace && !hasChains
-        if standsAlone { endRun() }
+    private mutating func addCommand(_ traits: CommandTraits, bytes: Int, encode: (inout CommandList.Builder) -> Void) {
+        if traits.isReserving { endRun() }
         beginCommand(traits, bytes: bytes)
         encode(&list)
-        if standsAlone { endRun() }
+        if traits.isReserving { endRun() }
     }
 
     private mutating func beginCommand(_ traits: CommandTraits, bytes: Int) {
@@ -234,8 +217,7 @@ package struct KeyValueWrites {
 
 extension KeyValueCommand {
     /// Validates a write.
-    /// - Parameter countsValuesOnce: whether the cluster has ``FeatureLevel/writeChains``.
-    init(_ operation: KeyOperation, countsValuesOnce: Bool) throws(RequestError) {
+    init(_ operation: KeyOperation) throws(RequestError) {
         switch operation {
         case .get: throw .invalid(.unsupported, "a read of one key does not go through the log")
         case .openSession(let owner): self.init(action: owner.map { .openOwnedSession($0) } ?? .openSession)
@@ -245,16 +227,12 @@ extension KeyValueCommand {
             self.init(action: Action(write), session: session)
         case .keyspace(let request, let session, _):
             if let problem = session?.problem { throw problem }
-            self.init(request, session: session, countsValuesOnce: countsValuesOnce)
+            self.init(request, session: session)
         }
     }
 
-    init(_ request: KeyspaceRequest, session: WriteSequence?, countsValuesOnce: Bool) {
-        if !countsValuesOnce, case .transaction(let transaction) = request {
-            self.init(action: .request(.transaction(transaction.withWholeValues)), session: session)
-        } else {
-            self.init(action: .request(request), session: session, countsValuesOnce: countsValuesOnce)
-        }
+    init(_ request: KeyspaceRequest, session: WriteSequence?) {
+        self.init(action: .request(request), session: session, countsValuesOnce: true)
     }
 }
 

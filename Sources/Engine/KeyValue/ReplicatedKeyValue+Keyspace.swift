@@ -111,7 +111,7 @@ extension ReplicatedKeyValue {
         let time = wallClock.read()
         return KeyDraft(
             on: keys, now: now ?? time.milliseconds, holdsExpiry: time.standing == .disputed,
-            bytesMax: KeyspaceLimits.requestBytesMax, comparesNames: inbox.allows(FeatureLevel.nameComparisons)
+            bytesMax: KeyspaceLimits.requestBytesMax
         ) { true }
     }
 
@@ -130,11 +130,10 @@ extension ReplicatedKeyValue {
         requests: [KeyspaceRequest], deferrals: Int = 0,
         completion: @escaping @Sendable ([Result<KeyspaceAnswer, RequestError>]) -> Void
     ) {
-        let countsValuesOnce = allowsChains
         var list = CommandList.Builder()
         for request in requests {
             let request = request.isWhole && lacksWholeTransactions ? request.allowingParts : request
-            list.append(KeyValueCommand(request, session: nil, countsValuesOnce: countsValuesOnce))
+            list.append(KeyValueCommand(request, session: nil))
         }
         let proposal = WriteRun(list).proposal(each: { [self] result in
             switch result {

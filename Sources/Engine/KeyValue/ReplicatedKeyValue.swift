@@ -68,12 +68,8 @@ package final class ReplicatedKeyValue: Sendable {
 }
 
 extension ReplicatedKeyValue: KeyValueBatchService {
-    package var allowsChains: Bool { inbox.allows(FeatureLevel.writeChains) }
     package var keepsHistory: Bool { status.state?.hasHistory == true }
-    package var hasOneDatabase: Bool { !inbox.allows(FeatureLevel.databases) && inbox.allows(FeatureLevel.keyspace) }
-    package var lacksWholeTransactions: Bool {
-        inbox.allows(FeatureLevel.keyspace) && !inbox.allows(FeatureLevel.wholeTransactions)
-    }
+    package var lacksWholeTransactions: Bool { inbox.isKnownToLack(FeatureLevel.wholeTransactions) }
 
     package func propose(
         _ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void
@@ -238,8 +234,6 @@ extension WriteRun {
 
     private func checked(_ proposal: consuming Proposal) -> Proposal {
         (proposal.isChecked, proposal.arrival) = (true, arrival)
-        // A client learns at once that a member is too old, and can fall back to the commands that it knows.
-        proposal.waitsForLevel = requiredLevel < FeatureLevel.keyspace
         return consume proposal
     }
 }

@@ -90,6 +90,6 @@ extension Node {
         journal.schedule = { delay, body in inbox.post(.run { $0.after(delay, body) }, lane: .control) }
         return LogJournal(
             directory: directory, id: SeededRandom.mix(options.seed), fileSystem: fileSystem, options: journal,
-            isAllowed: { inbox.allows(FeatureLevel.journal) }, background: { threads.run($0) })
+            isAllowed: { inbox.allows(FeatureLevel.oldest) }, background: { threads.run($0) })
     }
 }

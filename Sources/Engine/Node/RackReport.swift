@@ -19,7 +19,7 @@ struct RackReport: Sendable {
         let read = ReadRequest { result in
             if case .success = result, controller.current.rack(of: node) == rack { return }
             // Wait for the feature level here. In the proposal queue, the command would block others.
-            if case .success = result, inbox.allows(FeatureLevel.racks) { propose() }
+            if case .success = result, inbox.allows(FeatureLevel.oldest) { propose() }
             inbox.post(.run { host in host.after(Self.interval) { check() } }, lane: .control)
         }
         inbox.post(.read(.controller, read))

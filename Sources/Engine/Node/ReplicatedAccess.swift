@@ -40,27 +40,14 @@ package final class ReplicatedAccess: AccessService {
         inbox.post(.propose(.controller, proposal))
     }
 
-    /// While a member can't read credentials for SCRAM, the proposal sets a password without them.
     /// - Parameter previous: the entry that must be the leader's last; nil for no condition.
     private func proposal(
         of change: AccessChange, behind previous: LogIndex?,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) -> Proposal {
-        func payload(_ change: AccessChange) -> [UInt8] {
-            let command = ControllerCommand.access(change).encoded
-            return previous.map { ConditionalCommand(command, behind: $0).encoded } ?? command
-        }
-        var proposal = Proposal(
-            payload: payload(change), requiredLevel: ControllerCommand.access(change).requiredLevel,
-            completion: completion)
-        // A proposal with an older form does not wait for its feature level. In a new cluster it gets no older form, so
-        // the first administrator is created only once SCRAM credentials can be stored.
-        if change.hasScram,
-            controller.access.wasBootstrapped || controller.current.featureLevel >= FeatureLevel.accessControl
-        {
-            proposal.olderForm = payload(change.withoutScram)
-        }
-        return proposal
+        let command = ControllerCommand.access(change)
+        let payload = previous.map { ConditionalCommand(command.encoded, behind: $0).encoded } ?? command.encoded
+        return Proposal(payload: payload, requiredLevel: command.requiredLevel, completion: completion)
     }
 
     /// The leader answers a forwarded change before the follower has applied it.
@@ -108,9 +95,6 @@ extension ReplicatedAccess {
                     .request(
                         refused: { completion(.failure(AccessError($0))) },
                         body: { $0.after(Self.judgementPause, again) }), lane: .control)
-            // A leader of an older version can't read a conditional command, so propose the change without the
-            // condition.
-            case .failure(.invalid(.corruptBatch, _)): self.change(change, completion: completion)
             case .failure(let error): completion(.failure(AccessError(error)))
             }
         }

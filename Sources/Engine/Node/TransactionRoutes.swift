@@ -23,8 +23,9 @@ final class TransactionRoutes: Sendable {
     private func send(
         _ payload: [UInt8], to group: GroupID?, completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
-        guard inbox.allows(FeatureLevel.transactions) else {
-            return completion(.failure(.unavailable("the cluster has no transactions until all nodes are upgraded")))
+        // A proposal that goes straight to another node does not pass the fence.
+        guard inbox.allows(FeatureLevel.oldest) else {
+            return completion(.failure(.unavailable("transactions wait for feature level \(FeatureLevel.oldest)")))
         }
         guard let group else { return completion(.failure(.notLeader(leader: nil))) }
         var proposal = Proposal(payload: payload, mayForward: false, completion: completion)

@@ -160,8 +160,7 @@ package enum ConfigurationReference {
 
         [History](../Use/Keys.md#history) is on or off for the whole cluster. The leader of the key-value group applies
         its own `history` setting, so give all nodes the same value. A leader without the setting changes nothing. `on`
-        needs the `lsm` engine, and takes effect once all members support feature level 6. `off` discards the old
-        revisions.
+        needs the `lsm` engine. `off` discards the old revisions.
 
         ## Memory and threads
 

@@ -1,6 +1,7 @@
 // The table of a node's settings: name, allowed values and purpose. Flags, environment and configuration file are
 // checked against it, and a test compares Docs/Run/Configuration.md with it. An invalid value must never be ignored: a
 // node that ignores a wrong `peers` forms a cluster of its own.
+import Cluster
 import FaultyIO
 import IOBackend
 import Logging
@@ -164,7 +165,8 @@ package struct Setting: Hashable, Sendable {
         isReloadable: true,
         help: "Bytes a second at which the node reads its files to find damage early; 0 turns that off.")
     package static let featureLevel = Setting(
-        "feature", "level", kind: .number(1...UInt64(Int64.max), unit: "level"), standard: "the newest it knows",
+        "feature", "level", kind: .number(UInt64(FeatureLevel.oldest)...UInt64(Int64.max), unit: "level"),
+        standard: "the newest it knows",
         help: "The highest feature level that this node lets the cluster reach. During an upgrade, keep the old level "
             + "for as long as you may want to go back to the earlier version.")
     package static let fault = Setting(

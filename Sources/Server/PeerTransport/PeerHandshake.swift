@@ -136,8 +136,8 @@ package struct PeerHandshake: Sendable {
                 if view.member.id == directory.member.id, view.member.incarnation == directory.member.incarnation {
                     throw PeerRefusal(reason: "the address leads to this node itself", isFinal: false)
                 }
-                if let reason = directory.hear(view) {
-                    throw PeerRefusal(reason: reason.why, isFinal: wasFormed && directory.cluster == nil)
+                if let reason = answer.identity.releaseRefusal ?? directory.hear(view)?.why {
+                    throw PeerRefusal(reason: reason, isFinal: wasFormed && directory.cluster == nil)
                 }
                 if directory.cluster != nil, wasFormed {
                     let identity = answer.identity

@@ -17,7 +17,6 @@ from .versions import first_partition
 from .wire import RETRIABLE, Closed, Message, Wire, codes
 
 NOTHING_TO_CANCEL: int = 85
-UNSUPPORTED_VERSION, INVALID_CONFIG = 35, 40
 ALL: range = range(faults.PARTITIONS)
 
 
@@ -29,25 +28,6 @@ def reassignments(part: Part) -> None:
                 wait(f"{node.name} to hear the others", lambda: len(wire.must(messages.metadata([])).brokers) == 4)
         part.side_by_side([(case, stage) for case in (given_replicas, refusals, factors)])
         faults.run(part, stage, stage.settings, under_load)
-    part.step(older_level)
-
-
-def older_level(part: Part) -> None:
-    """The new stored forms wait for their feature level, and clients learn that at once."""
-    with part.cluster(1, ["--feature-level", 8], tls="off") as cluster:
-        stage, node = Stage(cluster), cluster.nodes[0]
-        stage.add_topic("plain")
-        calls = [(messages.consumer_join("early", "member", "plain"), UNSUPPORTED_VERSION),
-                 (messages.reassign("plain", [1]), UNSUPPORTED_VERSION), (create("given", [1]), INVALID_CONFIG)]
-        for message, code in calls:
-            expect(part, f"{message.api} needs level 9", answer := ask(stage, message), code)
-            part.check(f"{message.api} names the level", "level 9" in str(answer), answer)
-        node.stop()
-        node.flags = []
-        node.start()
-        node.wait_until_ready()
-        for message, _ in calls:
-            stage.persist(message)
 
 
 def ask(stage: Stage, message: Message) -> Any:

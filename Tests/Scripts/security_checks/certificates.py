@@ -124,6 +124,7 @@ def check_peers(part, cluster):
     record = json.loads((absent.data / "node/node.json").read_text())
     identity = {"node_id": "node3", "incarnation": record["incarnation"], "cluster_id": record["clusterID"],
                 "raft_id": founder_id("node3"), "protocol_version": 2,
+                "heartbeat_milliseconds": 50, "election_milliseconds": 150,
                 "address": absent.address("grpc"), "feature_level": node.must("GET", "/status").json()["featureLevel"]}
     hello = b"\0" + message_class("strata.v1.PeerIdentity")(**identity).SerializeToString()
     frame = struct.pack("<I", len(hello)) + hello

@@ -75,6 +75,15 @@ import Testing
         #expect(identity { $0.tcpPort = 65_535 }.formRefusal == nil)
     }
 
+    /// The handshake and the lanes of both transports check this before the sender may join or form a cluster.
+    @Test(arguments: [0, 5, 8] as [UInt32], [false, true])
+    func anOlderReleaseIsToldTheWayToUpgrade(level: UInt32, isJoining: Bool) throws {
+        let told = try #require(identity { ($0.featureLevel, $0.joining) = (level, isJoining) }.formRefusal).told
+        #expect(told.hasPrefix("n1 supports feature level \(level),"))
+        #expect(told.contains("stop all nodes once") && told.contains("0.19.0"))
+        #expect(identity { ($0.featureLevel, $0.joining) = (9, isJoining) }.formRefusal == nil)
+    }
+
     /// A port above 65535 would trap when it is dialled. A duplicate member would trap when the groups start.
     @Test func whatWouldStopThisNodeIsRefused() {
         #expect(identity { $0.tcpPort = 65_536 }.formRefusal != nil)

@@ -23,7 +23,6 @@ import Testing
 
     @Test func aMemberWithOtherTimesIsRefusedInASentenceThatNamesBoth() {
         #expect(identity(50, 150).timingRefusal(PeerTiming()) == nil)
-        #expect(identity(0, 0).timingRefusal(PeerTiming()) == nil, "older versions say nothing of it")
         let reason = identity(100, 300).timingRefusal(PeerTiming())
         #expect(reason?.told.contains("--heartbeat-interval 100 and --election-timeout 300") == true)
         #expect(reason?.told.contains("50 and 150") == true)

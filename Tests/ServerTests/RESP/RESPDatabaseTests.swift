@@ -72,11 +72,4 @@ import Testing
         for database in 1...15 { try redis.ask("SELECT \(database); SET a 1") }
         #expect(try redis.ask("FLUSHALL; INFO keyspace") == "+OK # Keyspace")
     }
-
-    @Test func aClusterOfTheLastReleaseStillFlushesAndStoresNoOtherDatabase() throws {
-        let redis = try SteppedRedis(SteppedNode(level: FeatureLevel.keyspace))
-        #expect(try redis.ask("SET a 1; FLUSHALL; GET a") == "+OK +OK nil")
-        #expect(try redis.ask("SELECT 1; SET a 1").contains("feature level 7"))
-        #expect(try redis.ask("GET a") == "nil")
-    }
 }

@@ -146,7 +146,7 @@ import Testing
     }
 
     /// The SETNX read more than a chain's share of an entry. Each later write would change their answers.
-    @Test(arguments: [FeatureLevel.keyspace, FeatureLevel.writeChains])
+    @Test(arguments: [FeatureLevel.oldest, FeatureLevel.supported])
     func deferredWritesKeepTheirOrder(level: UInt32) throws {
         let redis = try SteppedRedis(SteppedNode(level: level))
         #expect(try redis.ask("SETRANGE k 499999 x") == ":500000")
@@ -230,9 +230,11 @@ import Testing
     }
 
     @Test func plainCommandsWorkBelowTheFeatureLevel() throws {
-        let redis = try SteppedRedis(SteppedNode(level: FeatureLevel.keyspace - 1))
-        #expect(try redis.ask("SET k 1; INCR k; GET k; UNLINK k") == "+OK :2 2 :1")
-        for command in ["SET k v EX 1", "SETNX k v", "EXISTS k"] { #expect(try redis.ask(command).hasPrefix("-ERR ")) }
+        let redis = try SteppedRedis(SteppedNode(level: FeatureLevel.oldest - 1))
+        #expect(try redis.ask("SET k 1; INCR k; GET k") == "+OK :2 2")
+        for command in ["SET k v EX 1", "SETNX k v", "EXISTS k", "DEL k"] {
+            #expect(try redis.ask(command).contains("needs feature level"), "\(command)")
+        }
     }
 
     @Test func theTableDescribesEveryCommandOnce() throws {

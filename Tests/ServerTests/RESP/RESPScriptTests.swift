@@ -56,7 +56,7 @@ extension SteppedRedis {
         for (script, reply) in Self.replies { #expect(try redis.eval(script) == reply, "\(script)") }
     }
 
-    @Test(arguments: [StorageEngineKind.lsm, .hashlog], [FeatureLevel.keyspace, FeatureLevel.supported])
+    @Test(arguments: [StorageEngineKind.lsm, .hashlog], [FeatureLevel.oldest, FeatureLevel.supported])
     func aScriptSeesItsWritesAndAnErrorKeepsThem(engine: StorageEngineKind, level: UInt32) throws {
         let redis = try SteppedRedis(SteppedNode(engine: engine, level: level))
         try redis.ask("SET gone 1")

@@ -110,8 +110,9 @@ extension Authenticator {
 
     @Test func noAnswerTellsWhichUsersExist() async throws {
         let users = try await FakeUsers()
-        let password = try await users.hasher.hash(Array("secret".utf8))
-        try users.apply(AccessChange.addUser(name: "old", password: password, roles: []).withoutScram)
+        var password = try await users.hasher.hash(Array("secret".utf8))
+        password.scram = nil
+        try users.apply(.addUser(name: "old", password: password, roles: []))
         let node = users.authenticator()
         let other = Authenticator(node.settings, hasher: PasswordHasher(rounds: 2), table: node.table)
         var told: [[UInt8]] = []

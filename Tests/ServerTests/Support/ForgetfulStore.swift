@@ -31,9 +31,7 @@ final class ForgetfulStore: KeyValueBatchService {
     }
 
     var watches: WatchHub? { real.watches }
-    var allowsChains: Bool { real.allowsChains }
     var keepsHistory: Bool { real.keepsHistory }
-    var hasOneDatabase: Bool { real.hasOneDatabase }
     var lacksWholeTransactions: Bool { real.lacksWholeTransactions }
     var readsAtOnce: Bool { real.readsAtOnce }
     var census: KeyCensus? { real.census }

@@ -53,10 +53,8 @@ package final class ProducerIDs: Sendable {
     package convenience init(inbox: HostInbox) {
         self.init { count, completion in
             let command = ControllerCommand.topics(.allocateProducers(count: count))
-            var proposal = Proposal(payload: command.encoded, completion: completion)
-            proposal.requiredLevel = command.requiredLevel
-            // During an upgrade the request fails at once, and producers continue without ids.
-            proposal.waitsForLevel = false
+            let proposal = Proposal(
+                payload: command.encoded, requiredLevel: command.requiredLevel, completion: completion)
             inbox.post(.propose(.controller, proposal))
         }
     }

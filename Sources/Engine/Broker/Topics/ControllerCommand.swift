@@ -25,7 +25,7 @@ package enum ControllerCommand: Hashable, Sendable {
     package var requiredLevel: UInt32 {
         switch self {
         case .topics(let command): command.requiredLevel
-        case .access(let change): change.hasScram ? FeatureLevel.scram : FeatureLevel.accessControl
+        case .access: FeatureLevel.oldest
         case .createTopic, .membership, .featureLevel: 0
         }
     }
@@ -110,13 +110,11 @@ package enum TopicCommand: Hashable, Sendable {
     /// The feature level that the cluster needs before this command may be proposed.
     var requiredLevel: UInt32 {
         switch self {
-        case .rack: FeatureLevel.racks
-        case .create(_, _, _, let settings): settings.changes.map(\.requiredLevel).max() ?? FeatureLevel.topicPlacement
-        case .change(_, _, let changes): changes.map(\.requiredLevel).max() ?? FeatureLevel.topicPlacement
-        case .createAssigned(_, _, let settings):
-            settings.changes.map(\.requiredLevel).reduce(FeatureLevel.assignments, max)
-        case .addAssigned, .reassign: FeatureLevel.assignments
-        default: FeatureLevel.topicPlacement
+        case .create(let name, _, _, let settings), .createAssigned(let name, _, let settings):
+            settings[.retentionMilliseconds] == nil && name != TopicRecord.consumerGroups
+                ? FeatureLevel.lastingRecords : settings.changes.map(\.requiredLevel).reduce(FeatureLevel.oldest, max)
+        case .change(_, _, let changes): changes.map(\.requiredLevel).reduce(FeatureLevel.oldest, max)
+        default: FeatureLevel.oldest
         }
     }
 

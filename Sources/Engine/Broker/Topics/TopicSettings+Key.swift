@@ -17,7 +17,7 @@ extension TopicSettings {
         case maxMessageBytes = 4
         /// `segment.ms`: the age at which a new segment starts.
         case segmentMilliseconds = 5
-        /// `flush`: the ``FlushPolicy``. Needs `FeatureLevel.topicFlush`.
+        /// `flush`: the ``FlushPolicy``.
         case flush = 6
         /// `cleanup.policy`: `delete`, `compact` or both. This and all later settings need feature level 7.
         case cleanupPolicy = 7
@@ -224,19 +224,6 @@ extension TopicSettings.Key {
         // The bits of numbers that are not negative have the order of the numbers.
         case .ratio: 0...Double(1).bitPattern
         case .words(let words, _): 0...UInt64(words.count - 1)
-        }
-    }
-
-    /// The stored values that members below `FeatureLevel.kafkaSettings` can read; nil if they lack the setting.
-    var olderRange: ClosedRange<UInt64>? {
-        switch self {
-        case .retentionMilliseconds, .retentionBytes: 1...range.upperBound
-        case .segmentBytes: TopicSettings.segmentBytesInForce
-        case .maxMessageBytes: 64...UInt64(BrokerLimits.batchBytesMax)
-        case .cleanupPolicy: 0...3
-        case .segmentIndexBytes: 4 << 20...range.upperBound
-        case _ where rawValue > Self.segmentIndexBytes.rawValue: nil
-        default: rawValue < Self.uncleanLeaderElection.rawValue ? range : 0...0
         }
     }
 

@@ -182,36 +182,15 @@ package struct TopicSettings: Hashable, Sendable {
                 .invalidSetting, "there is no setting \"\(name.excerpt)\"; the settings of a topic are \(names)")
         }
 
-        /// The feature level from which all members can read the change.
+        /// The feature level from which all members can read the change, and agree on its meaning.
         var requiredLevel: UInt32 {
             if key.rawValue >= Key.kafkaAcksOne.rawValue { return FeatureLevel.ownTopicSettings }
-            guard let older = key.olderRange, value.map(older.contains) ?? true else {
-                return FeatureLevel.kafkaSettings
-            }
-            if key.rawValue > Key.flush.rawValue || value ?? 0 > TopicSettings.unlimited {
-                return FeatureLevel.compaction
-            }
-            return key == .flush ? FeatureLevel.topicFlush : FeatureLevel.topicPlacement
+            return key == .retentionMilliseconds && value == nil ? FeatureLevel.lastingRecords : FeatureLevel.oldest
         }
 
-        /// Changes with the same effect that members of an older feature level can read; nil if there are none.
-        static func olderForm(of changes: [Change], level: UInt32) -> [Change]? {
-            var older: [Change] = []
-            for var change in changes {
-                let key = change.key
-                if level < FeatureLevel.kafkaSettings, key == .segmentBytes {
-                    change.value = change.value.map(TopicSettings.segmentBytesInForce.nearest)
-                }
-                if level < FeatureLevel.compaction, key.rawValue <= Key.flush.rawValue {
-                    change.value = change.value.map { min($0, TopicSettings.unlimited) }
-                }
-                if change.requiredLevel <= level {
-                    older.append(change)
-                } else if let value = change.value, key.text(value) != key.definition.fallback {
-                    return nil
-                }
-            }
-            return older
+        /// Whether it only gives its default to a setting that the release before does not have.
+        var isDefaultOfOwnSetting: Bool {
+            key.rawValue >= Key.kafkaAcksOne.rawValue && value.map { key.text($0) == key.definition.fallback } ?? true
         }
 
         /// Whether the value is in the setting's range.

@@ -79,10 +79,6 @@ final class TransactionGate: Sendable {
     }
 
     private func ask(for key: Key, in partition: Partition, term: UInt64) {
-        guard inbox.allows(FeatureLevel.transactions) else {
-            return open(
-                key, .invalid(.outsideTransaction, "the cluster has no transactions until all nodes are upgraded"))
-        }
         let waitingCount = state.withLock { $0.queues[key]?.count ?? 0 }
         coordinators.transactionNumber(of: key.producer, in: partition) { [self] result in
             switch result {

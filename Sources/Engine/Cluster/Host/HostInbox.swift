@@ -155,6 +155,12 @@ package final class HostInbox: Sendable {
     /// Returns whether the cluster has reached a ``FeatureLevel``. Only then may the level's features appear in
     /// commands, or in files that an older version would open after a downgrade.
     package func allows(_ level: UInt32) -> Bool { featureLevel.load(ordering: .relaxed) >= level }
+    /// Whether the cluster runs at a level below `level`, so that a command needs the form of the release before. False
+    /// until the cluster has ``FeatureLevel/oldest``: a command then takes the newest form, and waits for its level.
+    package func isKnownToLack(_ level: UInt32) -> Bool {
+        let current = featureLevel.load(ordering: .relaxed)
+        return current >= FeatureLevel.oldest && current < level
+    }
     /// The disk of the node is nearly full: as a leader it takes no command that makes its state grow.
     package let isDiskLow = Atomic<Bool>(false)
     /// Bytes that the node may still accept as a follower. At 0 it drops entries that grow its state, unless it may use

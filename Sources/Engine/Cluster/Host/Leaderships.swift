@@ -183,8 +183,6 @@ final class Leaderships: HostPart {
     /// Tells all other members which of these partitions this node leads, so that a client may ask any node, even one
     /// without a replica.
     func announce(among groups: [Group]) {
-        // Older versions can't read announcements. They need none, because they have a replica of every partition.
-        guard inbox.allows(FeatureLevel.topicPlacement) else { return }
         let led = groups.filter { $0.core.role == .leader && $0.id >= .firstPartition }
             .map { LedGroup(group: $0.id, term: $0.core.term) }
         guard !led.isEmpty else { return }

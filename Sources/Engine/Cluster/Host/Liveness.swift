@@ -260,12 +260,11 @@ final class Liveness: HostPart {
         context.counters.isUnheard.store(isUnheard, ordering: .relaxed)
     }
 
-    /// Whether the leader of the keys has answered no echo for a long time, although its own messages arrive. A node of
-    /// the first release never answers echoes.
+    /// Whether the leader of the keys has answered no echo for a long time, although its own messages arrive.
     private var isUnheard: Bool {
-        guard inbox.allows(FeatureLevel.accessControl), let leader = groups[.keyValue]?.core.leader,
-            let answered = peers.lastAnswer(of: leader)
-        else { return false }
+        guard let leader = groups[.keyValue]?.core.leader, let answered = peers.lastAnswer(of: leader) else {
+            return false
+        }
         return now - answered > max(ApplyLag.unfitToServe, 4 * lossTime) + RoundTrips.idleEchoInterval
     }
 

@@ -1,14 +1,12 @@
 // Fences commands that some member can't read yet. Members announce their feature levels in handshakes, and the
 // controller's leader raises the cluster's level to the lowest of them. A fenced command waits for that among the
-// ``ParkedProposals``, falls back to an older form, or fails.
+// ``ParkedProposals``, or fails.
 import Raft
 import Synchronization
 
 final class FeatureFence: HostPart {
     /// Nanoseconds between two attempts to raise the level.
     static let raiseInterval: UInt64 = 500_000_000
-    /// Nanoseconds that a command waits for members of unknown version before it falls back to its older form.
-    private static let olderFormDelay: UInt64 = 1_000_000_000
 
     let context: HostContext
     /// The level that each node has announced. A node is missing until its first handshake.
@@ -47,24 +45,16 @@ final class FeatureFence: HostPart {
     /// Whether every member supports `level`, so that the controller will soon adopt it.
     func isLevelComing(_ level: UInt32) -> Bool { level <= FeatureLevel.supported && missing(level).isEmpty }
 
-    /// Returns the proposal's older form, if it has one and some member is or may be too old for the new form.
-    func orOlderForm(_ proposal: Proposal) -> Proposal {
-        guard isFenced(proposal), let older = proposal.older else { return proposal }
-        let level = proposal.requiredLevel
-        let hasWaited = now + settings.requestTimeout >= proposal.deadline + Self.olderFormDelay
-        return isOneOlder(than: level) || hasWaited && !isLevelComing(level) ? older : proposal
-    }
-
     /// Whether a member has said in a handshake that it can't read a level.
     private func isOneOlder(than level: UInt32) -> Bool {
         desired.declared.members.contains { (supported[$0.member.id] ?? level) < level }
     }
 
-    /// Refuses a command that an older member can't read, unless it waits for upgrades. Returns true if it refused.
+    /// Refuses a command that an older member can't read. Returns true if it refused.
     func refuseIfUnsupported(_ proposal: Proposal) -> Bool {
-        guard !proposal.waitsForLevel, isFenced(proposal), isOneOlder(than: proposal.requiredLevel) else {
-            return false
-        }
+        guard isFenced(proposal), isOneOlder(than: proposal.requiredLevel) else { return false }
+        // Once this node knows the cluster's level, a retry may get a form that all members can read.
+        guard inbox.allows(FeatureLevel.oldest) else { return failIfFenced(proposal) }
         proposal.answer(.failure(.invalid(.unsupported, fenceReason(proposal.requiredLevel))))
         return true
     }

@@ -126,7 +126,7 @@ final class MembershipReconciler: HostPart {
     private func recordOwnAddress() {
         guard now >= nextMove, let recorded = desired.declared.member(member.id)?.member,
             recorded.address != member.address, recorded.incarnation == member.incarnation, hasCurrentController(),
-            inbox.allows(FeatureLevel.memberMove)
+            inbox.allows(FeatureLevel.oldest)
         else { return }
         nextMove = now + Self.recordInterval
         let command = MembershipCommand.move(

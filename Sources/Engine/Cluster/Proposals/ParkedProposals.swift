@@ -105,7 +105,6 @@ final class ParkedProposals: HostPart {
         let hasLeader = group?.core.leader != nil
         var waiting = drain(of: id)
         waiting.removeAll { expire($0, hasLeader: hasLeader) || fence.refuseIfUnsupported($0) }
-        waiting = waiting.map { fence.orOlderForm($0) }
         guard let group, hasLeader, mayRelease(&waiting) else { return putInFront(waiting, for: id) }
         let released = passFence(waiting, of: id)
         guard !released.isEmpty else { return }

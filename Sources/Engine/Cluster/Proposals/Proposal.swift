@@ -46,11 +46,6 @@ package struct Proposal: Sendable {
     package var arrival: UInt64 = 0
     /// The ``FeatureLevel`` that the cluster must reach before the command is proposed.
     package var requiredLevel: UInt32
-    /// Whether the proposal waits for the required level. If false, it fails with ``RequestError/Invalid/unsupported``
-    /// as soon as an older member is known.
-    package var waitsForLevel = true
-    /// A payload to propose instead while some member can't read the normal one.
-    package var olderForm: [UInt8]?
     /// Receives the answer. The host calls it exactly once.
     package var completion: @Sendable (Result<UInt64, RequestError>) -> Void
     /// If set, it receives the answers of all commands, and `completion` only a failure of the whole proposal.
@@ -98,8 +93,6 @@ package struct Proposal: Sendable {
     mutating func noteCharged(to account: WriteAccount) { (self.account, chargedBytes) = (account, countedBytes) }
 
     /// Creates a proposal whose `operations` commands each get an answer of their own, with bytes.
-    ///
-    /// It needs at least ``FeatureLevel/keyspace``, because an older leader can't send such answers to a follower.
     package init(
         payload: [UInt8], operations: UInt32, requiredLevel: UInt32,
         answers: @escaping @Sendable (Result<[CommandAnswer], RequestError>) -> Void
@@ -127,16 +120,6 @@ package struct Proposal: Sendable {
     }
 
     private func refund() { account?.refund(chargedBytes) }
-
-    /// The proposal in the form that older members can read, when it has one.
-    var older: Proposal? {
-        guard let olderForm else { return nil }
-        var proposal = self
-        proposal.payload = olderForm
-        proposal.olderForm = nil
-        proposal.requiredLevel = 0
-        return proposal
-    }
 
     /// The proposal with its deadlines.
     consuming func accepted(at now: UInt64, timeout: UInt64) -> Proposal {

@@ -50,7 +50,7 @@ final class ProposalRouter: HostPart {
         (proposal.findsLeader, proposal.addressee) = (false, context.callbacks.leaderOf(id))
         let isDirect = proposal.addressee.map { $0 == member.id || isLinked(to: $0) } ?? false
         let others = isDirect ? [] : liveness.peers.alive.filter { $0 != proposal.addressee && isLinked(to: $0) }
-        guard !others.isEmpty, inbox.allows(FeatureLevel.relays) else {
+        guard !others.isEmpty else {
             guard proposal.addressee != nil else { return proposal.answer(.failure(.notLeader(leader: nil))) }
             return accept(proposal, for: id)
         }
@@ -72,10 +72,7 @@ final class ProposalRouter: HostPart {
             return parked.append(proposal, for: id)
         }
         if let halt = group.halt { return proposal.answer(.failure(halt)) }
-        if fence.isFenced(proposal) {
-            if fence.refuseIfUnsupported(proposal) { return }
-            proposal = fence.orOlderForm(proposal)
-        }
+        if fence.refuseIfUnsupported(proposal) { return }
         if fence.isFenced(proposal) || parked.blocks(proposal, of: id) { return parked.append(proposal, for: id) }
         group.proposer.enqueue(proposal)
         schedule.touch(group)
@@ -180,9 +177,7 @@ final class ProposalRouter: HostPart {
     /// Answers a peer's proposal, and tells it how far it must apply the log to show the effect.
     private func send(_ result: ForwardedResult, of id: GroupID, to peer: NodeID) {
         var result = result
-        if case .success = result.result, fence.canRead(FeatureLevel.appliedAnswers, peer) {
-            result.applied = groups[id]?.applier.applied ?? 0
-        }
+        if case .success = result.result { result.applied = groups[id]?.applier.applied ?? 0 }
         outbox.add(result, to: peer)
     }
 

@@ -171,7 +171,7 @@ final class Diagnosis: HostPart {
 
     /// Whether the state, which the pass has found whole, can take the place of the log.
     private func mayTrim(_ group: Group) -> Bool {
-        // Older versions can't install the controller's snapshot.
+        // Below that level the controller keeps its whole log.
         group.machine.replay == .everyEntry && group.halt == nil && group.damage == nil
             && (group.id != .controller || inbox.allows(FeatureLevel.topicPlacement))
     }

@@ -20,9 +20,7 @@ extension ReplicatedGroups {
         directory.catchUp { [self] result in
             result.proceed(orFail: completion) {
                 let count = directory.coordinators.count
-                guard let participants, count > 0, inbox.allows(FeatureLevel.transactions) else {
-                    return completion(.success(false))
-                }
+                guard let participants, count > 0 else { return completion(.success(false)) }
                 let (command, end) = (TransactionCommand.cut(step, number: number).encoded, clock() + Self.quietTimeout)
                 let question = TransactionQuestion.commitsUnderWay(cut: number).encoded
                 fanOut(count) { [self] coordinator, done in

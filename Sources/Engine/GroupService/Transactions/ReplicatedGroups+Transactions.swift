@@ -296,9 +296,9 @@ extension ReplicatedGroups {
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void
     ) {
         var proposal = Proposal(
-            payload: payload(of: command.encoded), mayForward: false, requiredLevel: FeatureLevel.transactions,
+            payload: settings.encoded(before: command.encoded), mayForward: false, requiredLevel: FeatureLevel.oldest,
             completion: completion)
-        (proposal.isChecked, proposal.waitsForLevel) = (true, false)
+        proposal.isChecked = true
         inbox.post(.propose(coordinator.group, proposal))
     }
 

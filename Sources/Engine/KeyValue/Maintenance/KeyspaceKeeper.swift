@@ -55,7 +55,7 @@ package final class KeyspaceKeeper: Sendable {
         dropHistoryForSpace(now: now)
         if let wait = wait(now: now) { return wait }
         guard let group = statuses.status(of: .keyValue), group.role == .leader,
-            service.inbox.allows(FeatureLevel.keyspace)
+            service.inbox.allows(FeatureLevel.oldest)
         else { return Self.idleInterval }
         followHistorySetting(now: now)
         guard let keyspace = service.status.state else { return Self.idleInterval }
@@ -106,9 +106,7 @@ package final class KeyspaceKeeper: Sendable {
 
     /// The next rows of deadlines that the hash log keeps in memory for nothing; nil if there are none now.
     private func staleDeadlines(in keyspace: KeyspaceState, now: UInt64) -> [DueKey]? {
-        guard keyspace.firstDue != nil, let store = service.store, !store.keepsOrder,
-            service.inbox.allows(FeatureLevel.droppedDeadlines)
-        else { return nil }
+        guard keyspace.firstDue != nil, let store = service.store, !store.keepsOrder else { return nil }
         var sweep = state.withLock { $0.sweep }
         guard sweep.isDue(at: keyspace.revision, now: now), let keys = try? StoredKeyspace(rows: StoreRows(store))
         else {
@@ -167,7 +165,7 @@ package final class KeyspaceKeeper: Sendable {
         let count = UInt32(actions.count)
         var proposal = Proposal(
             payload: CommandList.encode(actions.map { KeyValueCommand(action: $0) }), operations: count,
-            mayForward: false, requiredLevel: FeatureLevel.keyspace
+            mayForward: false, requiredLevel: FeatureLevel.oldest
         ) { [self] result in
             guard case .success = result else { return completion(false) }
             state.withLock { $0.commands &+= UInt64(count) }

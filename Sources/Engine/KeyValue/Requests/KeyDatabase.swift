@@ -51,27 +51,4 @@ extension TransactionStep {
     package func inside(_ database: KeyDatabase) -> TransactionStep {
         database == .zero || self == .deleteEveryDatabase ? self : .inDatabase(database, self)
     }
-
-    fileprivate var namesDatabases: Bool {
-        switch self {
-        case .inDatabase, .copyToDatabase, .deleteEveryDatabase: true
-        case .transaction(let nested): nested.namesDatabases
-        default: false
-        }
-    }
-}
-
-extension KeyTransaction {
-    /// Whether the transaction names a database, so that only members which support databases can read it.
-    var namesDatabases: Bool {
-        comparisons.contains { $0.database != .zero } || success.contains(where: \.namesDatabases)
-            || failure.contains(where: \.namesDatabases)
-    }
-
-    /// The transaction for a cluster that has only database 0, where that is every database.
-    package var withOneDatabase: KeyTransaction {
-        var transaction = self
-        transaction.success = success.map { $0 == .deleteEveryDatabase ? .deleteAll : $0 }
-        return transaction
-    }
 }

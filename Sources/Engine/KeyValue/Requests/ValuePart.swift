@@ -16,24 +16,3 @@ package enum ValuePart: Hashable, Sendable {
         return .bytes(first <= last ? Array(value[first...last]) : [])
     }
 }
-
-extension KeyTransaction {
-    /// The transaction as members below feature level 7 can read it.
-    var withWholeValues: KeyTransaction {
-        var transaction = self
-        (transaction.success, transaction.failure) = (success.map(\.withWholeValues), failure.map(\.withWholeValues))
-        return transaction
-    }
-}
-
-extension TransactionStep {
-    fileprivate var withWholeValues: TransactionStep {
-        switch self {
-        case .range(var query):
-            query.part = nil
-            return .range(query)
-        case .transaction(let nested): return .transaction(nested.withWholeValues)
-        default: return self
-        }
-    }
-}

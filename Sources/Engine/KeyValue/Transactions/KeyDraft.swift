@@ -12,20 +12,17 @@ package final class KeyDraft {
     package private(set) var hasJudgedTime: Bool = false
 
     private let rows: DraftRows
-    private let comparesNames: Bool
     private let isUnchanged: () -> Bool
     /// The deadlines that came from a time to live. The leader's clock must count those.
     private var relativeDeadlines: Set<Int64> = []
 
     /// - Parameters:
     ///   - bytesMax: of the keys and values that the draft holds.
-    ///   - comparesNames: whether the cluster has ``FeatureLevel/nameComparisons``.
     ///   - isUnchanged: whether `keys` still show the moment at which the draft was made.
     init(
-        on keys: any KeyspaceReader, now: Int64, holdsExpiry: Bool = false, bytesMax: Int, comparesNames: Bool = true,
+        on keys: any KeyspaceReader, now: Int64, holdsExpiry: Bool = false, bytesMax: Int,
         isUnchanged: @escaping () -> Bool
     ) {
-        self.comparesNames = comparesNames
         let time = KeyTime(now, holdsExpiry: holdsExpiry)
         rows = DraftRows(base: keys, now: time.expiry, bytesMax: bytesMax)
         (self.time, self.isUnchanged) = (time, isUnchanged)
@@ -57,7 +54,6 @@ package final class KeyDraft {
         guard transaction.comparisons.isEmpty, let first = transaction.success.first?.reading,
             transaction.success.allSatisfy({ $0.reading == first })
         else { return .records }
-        if case .names = first, !comparesNames { return .records }
         return first == .nothing && transaction.success.count > 1 ? .records : first
     }
 

@@ -18,10 +18,10 @@ package enum ImportedCluster {
         return try openStore(kind: engine, directory: folder, fileSystem: fileSystem)
     }
 
-    /// The state of a controller without topics and users, at the level that keys with revisions need.
+    /// The state of a controller without topics and users, at the oldest level that this version writes.
     package static func controller(of member: Member) -> ControllerSnapshot {
         var state = ControllerState(founders: [member])
-        _ = state.apply(.featureLevel(FeatureLevel.keyspace), at: 1)
+        _ = state.apply(.featureLevel(FeatureLevel.oldest), at: 1)
         return ControllerSnapshot(state, at: SnapshotPoint(index: 1, term: 1))
     }
 

@@ -117,8 +117,6 @@ package struct BrokerGRPCService: RegistrableRPCService {
         request: Strata_V1_InitProducerRequest, context: ServerContext
     ) async throws -> Strata_V1_InitProducerResponse {
         let result = await broker.call(.write) { $0.initProducer(completion: $1) }
-        // Answer UNIMPLEMENTED, like a server without this call, so that clients handle only one case.
-        if case .failure(.invalid(.unsupported, _)) = result { _ = try result.orStatus() }
         return .with { response in
             switch result {
             case .success(let identity):

@@ -108,7 +108,7 @@ protocol TransactionResponse: SwiftProtobuf.Message, AnswerWithError {
 extension TransactionResponse {
     var outcome: RequestOutcome { error.outcome }
 
-    /// - Throws: UNIMPLEMENTED while the cluster has no transactions, as a node of an older release does.
+    /// - Throws: UNIMPLEMENTED if the service has no transactions.
     fileprivate static func answering<Value>(
         _ result: Result<Value, RequestError>, fill: (inout Self, Value) -> Void = { _, _ in }
     ) throws(RPCError) -> Self {

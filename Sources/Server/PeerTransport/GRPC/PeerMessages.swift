@@ -50,6 +50,17 @@ extension Strata_V1_PeerIdentity {
             : "it speaks version \(protocolVersion) of the peer protocol, this node version \(peerProtocolVersion)"
     }
 
+    /// The reason to refuse a sender that is older than the release before this one; nil if it is not. Both nodes log
+    /// the text, so it must make sense to each.
+    var releaseRefusal: String? {
+        featureLevel >= FeatureLevel.oldest
+            ? nil
+            : "\(nodeID.excerpt) supports feature level \(featureLevel), but a node of level "
+                + "\(FeatureLevel.supported) talks only to nodes of level \(FeatureLevel.oldest) or higher; stop all "
+                + "nodes once and start them with the newer version, or first upgrade them one at a time to "
+                + "\(FeatureLevel.oldestRelease), without --feature-level"
+    }
+
     /// The reason to refuse a sender that doesn't support the cluster's feature level; nil if it does.
     func featureRefusal(_ level: UInt32) -> String? {
         featureLevel >= level
@@ -63,7 +74,7 @@ extension Strata_V1_PeerIdentity {
 
     /// The reason to refuse a malformed or incompatible identity, regardless of the membership.
     var formRefusal: PeerRefusalReason? {
-        (versionRefusal ?? (hasName ? boundsRefusal : "it does not say who it is")).map {
+        (versionRefusal ?? (hasName ? boundsRefusal ?? releaseRefusal : "it does not say who it is")).map {
             PeerRefusalReason(why: $0, told: $0)
         }
     }
@@ -109,9 +120,8 @@ extension Strata_V1_PeerMember {
 }
 
 extension Strata_V1_PeerIdentity {
-    /// The reason to refuse a sender whose timing differs from `own`. Older versions send no timing and pass.
+    /// The reason to refuse a sender whose timing differs from `own`.
     func timingRefusal(_ own: PeerTiming) -> PeerRefusalReason? {
-        guard heartbeatMilliseconds != 0 || electionMilliseconds != 0 else { return nil }
         guard
             Int(heartbeatMilliseconds) != own.heartbeatMilliseconds
                 || Int(electionMilliseconds) != own.electionMilliseconds

@@ -89,7 +89,7 @@ final class ScriptBatch {
             // A long script that turns out to only read must not run twice.
             if next == .long, !isConfirmed { confirm() } else { self.attempt() }
         case .drafted(let draft):
-            if draft.hasJudgedTime, now == nil, scheduler.requests.store?.allowsChains == true { return learnTime() }
+            if draft.hasJudgedTime, now == nil { return learnTime() }
             guard isConfirmed || draft.hasWrites || !draft.hasReads else { return confirm() }
             guard let transaction = draft.transaction else { return finish(draft) }
             propose(transaction, of: draft)
@@ -143,7 +143,7 @@ final class ScriptBatch {
             now = found.now
             conflicts += draft.hasWrites ? 1 : 0
             let reserves = conflicts >= ScriptLimits.conflictsBeforeReservation && stage != .long
-            if reserves, scheduler.requests.store?.allowsChains == true { reserve() } else { attempt() }
+            if reserves { reserve() } else { attempt() }
         }
     }
 

@@ -123,14 +123,14 @@ package final class KeyDispatcher {
         }
         guard var write = open.begin(request, isWrite: true) else { return }
         guard !request.caller.isChecked || admit(put.withoutValues.owned, bytes: put.byteCount, write) != nil,
-            let reads = started(for: write)
+            started(for: write) != nil
         else { return }
         if put.isConditional, request.caller.isUser, case .keyspace(let reading, _, _) = put.withoutValues.owned {
             write.keyspace = reading
         }
-        let placement = chains.place(put.isConditional ? .keyspace : .plain, in: order, reads.store)
+        let placement = chains.place(put.isConditional ? .keyspace : .plain, in: order)
         do throws(RequestError) {
-            try writes.append(put, in: placement.chain, countsValuesOnce: placement.countsValuesOnce)
+            try writes.append(put, in: placement.chain)
         } catch {
             return open.answer(write, with: .failed(error))
         }
@@ -194,12 +194,8 @@ package final class KeyDispatcher {
                 opened.isCheckedAgain = caller.needsConfirmation(for: consistency)
                 return confirm(opened, key: .noKey, consistency, reads)
             }
-            let allowsParts = request.isWhole && reads.store.lacksWholeTransactions
-            if allowsParts { opened.keyspace = request }
-            if reads.store.hasOneDatabase, case .transaction(let transaction) = request {
-                let older: KeyspaceRequest = .transaction(transaction.withOneDatabase)
-                operation = .keyspace(older.allowingParts, session: session, consistency: consistency)
-            } else if allowsParts {
+            if request.isWhole, reads.store.lacksWholeTransactions {
+                opened.keyspace = request
                 operation = .keyspace(request.allowingParts, session: session, consistency: consistency)
             }
         }
@@ -289,13 +285,13 @@ package final class KeyDispatcher {
             hold(WriteOrder.Waiter(write: pending, open: write), in: order)
             return false
         }
-        let placement = chains.place(WriteChains.Kind(pending, in: order, store), in: order, store)
+        let placement = chains.place(WriteChains.Kind(pending, in: order, store), in: order)
         do throws(RequestError) {
             switch pending {
             case .new(let operation):
-                try writes.append(operation, in: placement.chain, countsValuesOnce: placement.countsValuesOnce)
+                try writes.append(operation, in: placement.chain)
             case .deferred(let encoded, _, _):
-                writes.append(encoded, in: placement.chain, countsValuesOnce: placement.countsValuesOnce)
+                writes.append(encoded, in: placement.chain)
             }
         } catch {
             open.answer(write, with: .failed(error))
@@ -347,7 +343,7 @@ package final class KeyDispatcher {
         if let deferral { chains.noteBreak(deferral) }
         var isApplied = false
         if let admitted {
-            if deferral == nil, !sent.mayFitIfCountedOnce(after: applied, store) {
+            if deferral == nil {
                 if case .success = applied.result { isApplied = true }
                 let result = sent.isKeyspace ? admitted.answer(from: applied) : KeyAnswer(applied.result)
                 answer(admitted, with: result, store)

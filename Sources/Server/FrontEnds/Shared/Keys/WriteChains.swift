@@ -29,7 +29,7 @@ struct WriteChains {
         private init(_ operation: KeyOperation, in order: WriteOrder?, _ store: any KeyValueBatchService) {
             if case .keyspace(_, let session, _) = operation {
                 self = session == nil ? .keyspace : .keyspaceInSession
-            } else if operation.mayBeDeferred(guardsHistory: order != nil && store.allowsChains && store.keepsHistory) {
+            } else if operation.mayBeDeferred(guardsHistory: order != nil && store.keepsHistory) {
                 self = .deleteWithHistory
             } else {
                 self = .plain
@@ -41,9 +41,6 @@ struct WriteChains {
     struct Placement {
         let kind: Kind
         let chain: ChainID?
-        /// Whether the entry counts the write by the bytes that it finally writes. That needs the same feature level as
-        /// chains do.
-        let countsValuesOnce: Bool
     }
 
     /// The number of connections that have such writes in flight.
@@ -60,16 +57,11 @@ struct WriteChains {
     var isIdle: Bool { busyOrders == 0 }
 
     /// Places a write behind those that its connection has in flight, or begins a chain if it may be deferred.
-    mutating func place(_ kind: Kind, in order: WriteOrder?, _ store: any KeyValueBatchService) -> Placement {
-        if let order, order.isBusy {
-            return Placement(kind: kind, chain: order.chain, countsValuesOnce: store.allowsChains)
-        }
-        let countsValuesOnce = kind != .plain && store.allowsChains
-        guard countsValuesOnce, order != nil else {
-            return Placement(kind: kind, chain: nil, countsValuesOnce: countsValuesOnce)
-        }
+    mutating func place(_ kind: Kind, in order: WriteOrder?) -> Placement {
+        if let order, order.isBusy { return Placement(kind: kind, chain: order.chain) }
+        guard kind != .plain, order != nil else { return Placement(kind: kind, chain: nil) }
         slot &+= 1
-        return Placement(kind: kind, chain: ChainID(slot: slot, knownBreak: knownBreak), countsValuesOnce: true)
+        return Placement(kind: kind, chain: ChainID(slot: slot, knownBreak: knownBreak))
     }
 
     /// Notes that a write has joined the pass. Returns nil if no entry can defer it.
@@ -78,9 +70,7 @@ struct WriteChains {
         guard isBehind || write.kind != .plain else { return nil }
         if order != nil, !isBehind { busyOrders += 1 }
         let number = order?.begin(in: write.chain, isPlain: write.kind == .plain) ?? 0
-        return DeferrableWrite(
-            order: order, number: number, kind: write.kind, countsValuesOnce: write.countsValuesOnce,
-            mayWaitForMemory: mayWaitForMemory)
+        return DeferrableWrite(order: order, number: number, kind: write.kind, mayWaitForMemory: mayWaitForMemory)
     }
 
     /// Makes a connection's later writes wait behind one that is not proposed yet, until ``end(in:isApplied:)``.
@@ -119,7 +109,6 @@ struct DeferrableWrite {
     /// Its place in `order`.
     let number: UInt64
     fileprivate let kind: WriteChains.Kind
-    fileprivate let countsValuesOnce: Bool
     fileprivate let mayWaitForMemory: Bool
 
     /// The write for its next proposal, given its bytes in the last one.
@@ -127,17 +116,6 @@ struct DeferrableWrite {
 
     /// Whether it is answered by a ``KeyspaceAnswer``.
     var isKeyspace: Bool { kind == .keyspace || kind == .keyspaceInSession }
-
-    /// Whether the answer is a refusal that may be avoided by counting only the bytes that the transaction finally
-    /// writes. A node does not count that way until it knows the cluster's feature level. A session would only repeat
-    /// the refusal.
-    func mayFitIfCountedOnce(after applied: CommandAnswer, _ store: any KeyValueBatchService) -> Bool {
-        guard kind == .keyspace, !countsValuesOnce, store.allowsChains,
-            case .success(let answer) = applied.keyspaceAnswer,
-            case .refused(.tooLarge) = answer.outcome
-        else { return false }
-        return true
-    }
 }
 
 extension KeyAnswer {
