@@ -2,6 +2,7 @@
 // request layer decides who may do what.
 //
 //   socket - the gate's handlers - ConnectionMeter - KafkaConnection - a handler for each API
+import Base
 package import Broker
 package import Cluster
 package import FrontEndKit
@@ -103,6 +104,7 @@ package final class KafkaServer: SharedPortProtocol {
     /// changes of topics.
     let hasKnownTopics: Atomic<Bool> = Atomic(false)
     let wokenProducers: WokenProducers = WokenProducers()
+    private let closings: Mutex<LineWindow> = Mutex(LineWindow())
 
     package convenience init(services: KafkaServices, authenticator: Authenticator, logger: Logger) {
         self.init(services: services, authenticator: authenticator, logger: logger, apis: KafkaAPI.all)
@@ -124,6 +126,14 @@ package final class KafkaServer: SharedPortProtocol {
         refused = named["Other"] ?? services.metrics.operation("Other", of: .kafka)
         let budget = authenticator.connections.memory.totalBytes / 6
         produceBytesMax = min(KafkaLimits.produceBytesMax, max(KafkaLimits.requestBytesMax, budget))
+    }
+
+    /// Kafka's protocol can't tell a client why its connection ends, so the log must.
+    func logClosing(of connection: AcceptedConnection, because reason: String) {
+        let leftOut = closings.withLock { $0.admit(now: MonotonicClock.now()) }
+        var metadata: Logger.Metadata = ["client": "\(connection.address)", "why": "\(reason)"]
+        if let leftOut, leftOut > 0 { metadata["leftOut"] = "\(leftOut)" }
+        logger.log(level: leftOut == nil ? .debug : .info, "closing a Kafka connection", metadata: metadata)
     }
 
     /// A request begins with the highest byte of its length, which is below 7. Larger lengths are taken too, so

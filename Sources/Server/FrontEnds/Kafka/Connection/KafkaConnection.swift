@@ -291,8 +291,7 @@ extension KafkaConnection {
 
     /// Starts no more requests, and ends the waits of those that run.
     func finish(because reason: String) {
-        server.logger.debug(
-            "closing a Kafka connection", metadata: ["client": "\(session.connection.address)", "why": "\(reason)"])
+        server.logClosing(of: session.connection, because: reason)
         flow.finish()
     }
 }
