@@ -168,7 +168,7 @@ extension Answer {
     @Test func largeProposalsLeaveSpaceForSmallOnes() {
         let memory = MemoryBudget(totalBytes: 4 << 20)
         let (counters, large) = (HostCounters(), memory.ceilingBytes(of: .writes))
-        let account = WriteAccount(counters: counters, memory: memory)
+        let account = WriteAccount(bytesMax: large, counters: counters, memory: memory)
         #expect(account.admit(large) && !account.admit(20_000))
         let small = (0..<100).count { _ in account.admit(1024) }
         #expect(small == memory.shareBytes(of: .writes) / 4 / 1024)

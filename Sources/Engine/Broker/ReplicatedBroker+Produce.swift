@@ -84,6 +84,14 @@ extension ReplicatedBroker {
         return admitted
     }
 
+    /// The most bytes of batches that wait to be proposed, or the memory ceiling for requests if that is less. A further
+    /// batch is refused as unavailable, and is not written.
+    static let waitingBytesMax: Int = 128 * 1024 * 1024
+    /// The most batches that wait to be proposed, however small. A further batch is refused as unavailable.
+    static let waitingMax: Int = 65_536
+    /// How long a batch may wait to be proposed, in nanoseconds. It is then refused as unavailable.
+    static let waitMax: UInt64 = 5_000_000_000
+
     private struct CheckedBatch: Sendable {
         let bytes: [UInt8]
         let records: UInt32
@@ -120,29 +128,45 @@ extension ReplicatedBroker {
         }
     }
 
-    /// Bounds the bytes that wait for a quorum: a batch beyond the budget waits until earlier ones are answered.
+    /// Bounds the bytes that wait for a quorum, so that the node accepts no more than its disks and peers can handle in
+    /// time. A further batch waits. A small one passes others, but never an earlier batch of its client and partition.
     private func spendBudget(on batch: CheckedBatch, for group: GroupID) {
-        let lane = ProduceBudget.Lane(client: batch.client, group: group)
-        if budget.enterAtOnce(bytes: batch.bytes.count, in: lane) { return propose(batch, to: group) }
-        budget.enter(bytes: batch.bytes.count, in: lane) { [self] in
-            propose(batch, to: group)
-        } refuse: {
-            batch.completion(.failure($0))
+        let (memory, bytes) = (inbox.memory, batch.bytes.count)
+        var claimant = Claimant(
+            bytes <= MemoryBudget.smallBytesMax ? .brief : .reading,
+            lane: Claimant.Lane(client: batch.client, group: group), heldBytes: bytes)
+        if memory.admits(bytes, for: .batches, by: claimant) { return propose(batch, to: group) }
+        let count = memory.waitingCount(for: .batches)
+        let bytesMax = min(Self.waitingBytesMax, memory.ceilingBytes(of: .requests))
+        guard count == 0 || count < Self.waitingMax && memory.waitingBytes(for: .batches) + bytes <= bytesMax else {
+            return batch.completion(.failure(.unavailable("too many batches are waiting on this node; slow down")))
+        }
+        // Once it is proposed, the host counts it as a write.
+        let held = MemoryGrant(bytes, for: .requests, in: memory)
+        claimant.deadline = clock() + Self.waitMax
+        claimant.expired = {
+            let why = "batches arrive faster than this node can store and replicate them; slow down"
+            batch.completion(.failure(.unavailable(why)))
+        }
+        memory.wait(for: bytes, of: .batches, by: claimant) { [self] grant in
+            held.resize(to: 0)
+            withExtendedLifetime(grant) { propose(batch, to: group) }
         }
     }
 
-    /// Proposes a batch that the budget has admitted.
+    /// Proposes a batch that the budget has admitted, and counts it until its answer.
     private func propose(_ batch: CheckedBatch, to group: GroupID) {
         let (count, records, acks, completion) = (batch.bytes.count, batch.records, batch.acks, batch.completion)
-        let time = batch.appendTime
+        let (time, memory) = (batch.appendTime, inbox.memory)
+        memory.change(.batches, by: count)
         var proposal = Proposal(
             payload: batch.bytes, operations: records, wait: acks == .quorum ? .applied : .appended, mayForward: false,
             leaderPatience: batch.leaderTimeout
-        ) { [budget] result in
+        ) { result in
             if acks != .none {
                 completion(result.map { ProduceReceipt(baseOffset: $0, recordCount: records, appendTime: time) })
             }
-            budget.leave(bytes: count)
+            memory.change(.batches, by: -count)
         }
         (proposal.isChecked, proposal.arrival) = (true, batch.arrival)
         inbox.post(moving: .propose(group, proposal))
@@ -152,7 +176,7 @@ extension ReplicatedBroker {
 
     /// Refuses batches and reads that have waited too long in their queues. Call it several times a second.
     package func expireWaiting(now: UInt64) {
-        budget.expire(now: now)
+        inbox.memory.advance(.batches, to: now)
         reads.expire(now: now)
     }
 

@@ -17,8 +17,7 @@ package final class ReplicatedBroker: BrokerService {
     private let member: Member
     let blocking: any BlockingExecutor
     /// Nanoseconds on the clock that `expire` is called with.
-    private let clock: @Sendable () -> UInt64
-    let budget: ProduceBudget
+    let clock: @Sendable () -> UInt64
     package let decompression: DecompressionSlots
     let reads: ReadQueue
     let retention: Retention
@@ -64,7 +63,6 @@ package final class ReplicatedBroker: BrokerService {
         self.disk = disk
         retention = Retention(topics: topics, statuses: statuses, inbox: inbox, blocking: blocking)
         intervalFlush = IntervalFlush(topics: topics, blocking: blocking)
-        budget = ProduceBudget(memory: inbox.memory, clock: clock)
         decompression = DecompressionSlots(memory: inbox.memory)
         reads = ReadQueue(memory: inbox.memory, blocking: blocking, clock: clock)
         producerIDs = ProducerIDs(inbox: inbox)

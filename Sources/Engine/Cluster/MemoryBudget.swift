@@ -6,6 +6,9 @@
 // share, a use borrows from the common part, up to its ceiling. Memory that can't be refused, such as a partition's
 // state, takes from the common part first.
 //
+// A *reservation* is a use that counts no memory of its own. It bounds what requests may come to hold in the other uses,
+// where that is not known in advance, or can't wait once it has begun. All uses wait by the rule of ``WaitQueue``.
+//
 // No use counts the records that a transaction keeps for its later steps, the state of consumer groups, a batch while
 // it is decompressed, or a result that is still on a reader's thread. Each of those has its own bound. The small
 // buffers that the host, an event loop or a peer's connection reuses are not counted either.
@@ -15,10 +18,10 @@ import Synchronization
 package final class MemoryBudget: Sendable {
     /// The purpose for which memory is held. The name of a case is the label in the metrics.
     package enum Use: Int, CaseIterable, Sendable {
-        /// Requests in the buffers of connections, and batches that wait to be proposed. When it is full, large
-        /// requests are read one after another.
+        /// Requests in the buffers of connections, and batches that wait to be proposed. When it is full, gRPC's large
+        /// messages wait.
         case requests
-        /// Writes that are accepted and not answered. When it is full, large writes wait or are refused as unavailable.
+        /// Writes that are accepted and not answered. The reservations `intake` and `batches` pace them.
         case writes
         /// Answers and events, from their read until the socket has them. When it is full, large reads shrink or wait,
         /// writes that return values wait, and large answers are made in chunks.
@@ -44,8 +47,26 @@ package final class MemoryBudget: Sendable {
         /// The memory of a node without partitions and clients.
         case program
 
-        /// The uses that ask before they grow. The others are only counted.
+        /// The large requests of RESP, HTTP and Kafka and the large writes of keys over gRPC, from their first bytes to
+        /// their answer. When it is full, they are not read. Unfinished requests could fill it for ever, so one claim
+        /// at a time may overdraw it.
+        case intake
+        /// Record batches, from their proposal to their answer.
+        case batches
+        /// The largest answers that the proposed writes which return values could have, on a node that is short.
+        case results
+        /// The one pipeline that may be read far ahead of its answers.
+        case readAhead
+        /// The largest size that large batches could have while they are decompressed, and the same for small ones.
+        case decompression, smallDecompression
+
+        /// The uses that count memory.
+        package static let counted: [Use] = allCases.filter { !$0.isReservation }
+        /// Those of them that ask before they grow.
         package static let limited: [Use] = allCases.filter { $0.parts.share > 0 }
+        package static let reservations: [Use] = allCases.filter(\.isReservation)
+
+        fileprivate var isReservation: Bool { rawValue > Use.program.rawValue }
 
         /// The share and the ceiling, in 32nds of the memory that remains after the store's share.
         fileprivate var parts: (share: Int, ceiling: Int) {
@@ -56,6 +77,7 @@ package final class MemoryBudget: Sendable {
             case .changes: (1, 2)
             case .scripts, .maintenance: (1, 8)
             case .store, .partitions, .connections, .program: (0, 32)
+            case .intake, .batches, .results, .readAhead, .decompression, .smallDecompression: (0, 0)
             }
         }
     }
@@ -71,26 +93,24 @@ package final class MemoryBudget: Sendable {
         let ceilingBytes: Int
         let used: Atomic<Int> = Atomic(0)
         let waiting: Atomic<Int> = Atomic(0)
+        let isOverdrawn: Atomic<Bool> = Atomic(false)
+        /// One thread at a time serves the queue, so that grants are passed on in their order, and never nest.
+        let waits: Mutex<(queue: WaitQueue, isServing: Bool)> = Mutex((WaitQueue(), false))
 
         init(shareBytes: Int, ceilingBytes: Int) { (self.shareBytes, self.ceilingBytes) = (shareBytes, ceilingBytes) }
 
         func borrowedBytes(at used: Int) -> Int { max(0, used - shareBytes) }
     }
 
-    private struct Waiter {
-        let number: UInt64
-        let bytes: Int
-        let granted: @Sendable (MemoryGrant) -> Void
-    }
-
-    private struct Queues {
-        var byUse: [[Waiter]] = Use.allCases.map { _ in [] }
-        var newestNumber: UInt64 = 0
-    }
-
     /// A request up to this size is granted at once, even if others wait. The bounds on connections and calls limit the
     /// sum of such grants.
     package static let smallBytesMax: Int = 16 << 10
+    /// The most bytes of large requests that a node reads and has not answered, or half of the memory for requests if
+    /// that is less. More at once would make it no faster. Further ones are not read, which slows their clients down.
+    package static let intakeBytesMax: Int = 128 << 20
+    /// The most bytes of record batches that are proposed and not answered yet, or half of the memory for writes if
+    /// that is less. Further batches wait. A single batch is always admitted, and small batches may add an eighth.
+    package static let batchesBytesMax: Int = 32 << 20
 
     /// A new budget that refuses nothing.
     package static var unlimited: MemoryBudget { MemoryBudget(totalBytes: .max) }
@@ -101,8 +121,8 @@ package final class MemoryBudget: Sendable {
     private let accounts: [Account]
     /// The total bytes that the uses hold beyond their shares.
     private let borrowed: Atomic<Int> = Atomic(0)
+    /// The claims that wait for memory, without those for reservations.
     private let waiting: Atomic<Int> = Atomic(0)
-    private let queues: Mutex<Queues> = Mutex(Queues())
 
     /// - Parameter storeBytes: the share of the stores; by default a quarter. The other uses keep at least an eighth.
     package init(totalBytes: Int, storeBytes: Int? = nil) {
@@ -132,6 +152,17 @@ package final class MemoryBudget: Sendable {
 
     /// The bytes that the use may hold now: between its share and its ceiling.
     package func limitBytes(of use: Use) -> Int {
+        switch use {
+        case .intake: min(sharedLimitBytes(of: .requests) / 2, Self.intakeBytesMax)
+        case .batches: min(sharedLimitBytes(of: .writes) / 2, Self.batchesBytesMax)
+        case .results: ceilingBytes(of: .answers)
+        case .readAhead: 0
+        case .decompression, .smallDecompression: ceilingBytes(of: .writes)
+        default: sharedLimitBytes(of: use)
+        }
+    }
+
+    private func sharedLimitBytes(of use: Use) -> Int {
         let account = accounts[use.rawValue]
         let own = account.borrowedBytes(at: account.used.load(ordering: .relaxed))
         let others = max(0, borrowed.load(ordering: .relaxed) - own)
@@ -143,97 +174,133 @@ package final class MemoryBudget: Sendable {
 
     package func waitingCount(for use: Use) -> Int { accounts[use.rawValue].waiting.load(ordering: .relaxed) }
 
+    /// The memory that the waiting claimants hold. Whoever lets them wait bounds it.
+    package func waitingBytes(for use: Use) -> Int { accounts[use.rawValue].waits.withLock { $0.queue.heldBytes } }
+
     /// Counts bytes that are already allocated, or subtracts freed ones. A ``MemoryGrant`` subtracts them
     /// automatically.
     ///
     /// Bytes that return may be granted to waiters inside this call.
     package func change(_ use: Use, by bytes: Int) {
-        count(bytes, in: accounts[use.rawValue])
-        if bytes < 0, waiting.load(ordering: .sequentiallyConsistent) > 0 { serveWaiters() }
-    }
-
-    private func count(_ bytes: Int, in account: Account) {
+        let account = accounts[use.rawValue]
         let (old, new) = account.used.add(bytes, ordering: .sequentiallyConsistent)
         assert(new >= 0, "bytes return to the budget once")
-        guard max(old, new) > account.shareBytes else { return }
-        let more = account.borrowedBytes(at: new) - account.borrowedBytes(at: old)
-        borrowed.add(more, ordering: .sequentiallyConsistent)
+        if use.isReservation { return bytes < 0 ? serve(use) : () }
+        if max(old, new) > account.shareBytes {
+            let more = account.borrowedBytes(at: new) - account.borrowedBytes(at: old)
+            borrowed.add(more, ordering: .sequentiallyConsistent)
+        }
+        // The uses share the common part.
+        if bytes < 0, waiting.load(ordering: .sequentiallyConsistent) > 0 { Use.counted.forEach(serve) }
     }
 
     // MARK: Granting
 
-    /// Whether the use has capacity for `bytes`, and nobody is waiting for that use. Small amounts always fit. So does
-    /// any amount while the use holds less than half of its share, because the largest request must be served in the
-    /// end.
-    package func admits(_ bytes: Int, for use: Use) -> Bool {
-        bytes <= Self.smallBytesMax || waitingCount(for: use) == 0 && fits(bytes, for: use)
+    /// Whether the use has capacity for `bytes`, and no claim that goes first is waiting. Small amounts of memory
+    /// always fit. So does any amount while the use holds less than half of its share.
+    package func admits(_ bytes: Int, for use: Use, by claimant: Claimant = Claimant()) -> Bool {
+        if bytes <= Self.smallBytesMax, !use.isReservation { return true }
+        guard level(of: use).fits(bytes, of: claimant.rank) else { return false }
+        return waitingCount(for: use) == 0 || accounts[use.rawValue].waits.withLock { $0.queue.letsPass(claimant) }
     }
 
-    private func fits(_ bytes: Int, for use: Use) -> Bool {
-        let account = accounts[use.rawValue]
-        let used = account.used.load(ordering: .sequentiallyConsistent)
-        return used <= account.shareBytes / 2 || bytes <= limitBytes(of: use) - used
+    private func level(of use: Use) -> WaitQueue.Level {
+        let (account, limit) = (accounts[use.rawValue], limitBytes(of: use))
+        // Small batches that pass the queue must not keep a batch out that is larger than the limit.
+        return WaitQueue.Level(
+            usedBytes: account.used.load(ordering: .sequentiallyConsistent), limitBytes: limit,
+            floorBytes: use == .batches ? limit / 4 : account.shareBytes / 2)
     }
 
-    /// Grants the bytes if the use ``admits(_:for:)`` them. Threads that ask at the same moment may each succeed.
+    /// Grants the bytes if the use ``admits(_:for:by:)`` them. Threads that ask at the same moment may each succeed.
     package func acquire(_ bytes: Int, for use: Use) -> MemoryGrant? {
         admits(bytes, for: use) ? MemoryGrant(bytes, for: use, in: self) : nil
     }
 
-    /// Grants the bytes now or later, in the order of asking. The caller keeps the deadline, and bounds its waiters.
-    /// It must hold no other bytes of this use that only the grant would let it give back.
-    /// - Parameter granted: runs once unless the ticket is cancelled: inside this call, or on a thread that gives bytes
-    ///   back and may hold any lock. So it must only pass the grant on, as to an event loop or a continuation.
+    /// Grants the bytes now or later, by the rule of ``WaitQueue``. The caller bounds its waiters and their time. It
+    /// must hold no other bytes of this use that only the grant would let it give back, unless the use is `intake`.
+    /// - Parameter granted: runs once unless the wait ends first: inside this call, or on a thread that gives bytes
+    ///   back. A thread that gives memory back may hold any lock. So it must only pass the grant on, as to an event
+    ///   loop or a continuation, unless the use is a reservation.
     @discardableResult
-    package func wait(for bytes: Int, of use: Use, granted: @escaping @Sendable (MemoryGrant) -> Void) -> Ticket? {
-        if let grant = acquire(bytes, for: use) {
-            granted(grant)
+    package func wait(
+        for bytes: Int, of use: Use, by claimant: Claimant = Claimant(),
+        granted: @escaping @Sendable (MemoryGrant) -> Void
+    ) -> Ticket? {
+        if admits(bytes, for: use, by: claimant) {
+            granted(MemoryGrant(bytes, for: use, in: self))
             return nil
         }
-        let number = queues.withLock { queues in
-            queues.newestNumber += 1
-            queues.byUse[use.rawValue].append(Waiter(number: queues.newestNumber, bytes: bytes, granted: granted))
+        let number = accounts[use.rawValue].waits.withLock { waits in
             countWaiters(1, of: use)
-            return queues.newestNumber
+            return waits.queue.append(bytes, for: claimant, granted: granted)
         }
         // The bytes may have returned before the waiter was counted.
-        serveWaiters()
+        serve(use)
         return Ticket(use: use, number: number)
     }
 
-    /// Ends a wait. Returns false if it is granted already.
+    /// Ends a wait. Returns false if it is granted or has expired already.
     @discardableResult
     package func cancel(_ ticket: Ticket) -> Bool {
-        // The waiter is released outside the lock, because its closure may hold a grant.
-        let waiter: Waiter? = queues.withLock { queues in
-            let index = ticket.use.rawValue
-            guard let place = queues.byUse[index].firstIndex(where: { $0.number == ticket.number }) else { return nil }
-            countWaiters(-1, of: ticket.use)
-            return queues.byUse[index].remove(at: place)
+        !remove(from: ticket.use) { $0.drain { $0.number == ticket.number } }.isEmpty
+    }
+
+    /// Tells the queue of a use the time, and ends the waits whose deadline has passed.
+    package func advance(_ use: Use, to now: UInt64) {
+        guard waitingCount(for: use) > 0 else { return }
+        for waiter in remove(from: use, { $0.advance(to: now) }) { waiter.claimant.expired?() }
+    }
+
+    /// The caller releases the waiters outside the lock, because their closures may hold grants.
+    private func remove(from use: Use, _ drain: (inout WaitQueue) -> [WaitQueue.Waiter]) -> [WaitQueue.Waiter] {
+        defer { serve(use) }
+        return accounts[use.rawValue].waits.withLock { waits in
+            let leaving = drain(&waits.queue)
+            for waiter in leaving { end(waiter, in: &waits.queue, of: use) }
+            return leaving
         }
-        guard waiter != nil else { return false }
-        serveWaiters()
-        return true
+    }
+
+    private func end(_ waiter: WaitQueue.Waiter, in queue: inout WaitQueue, of use: Use) {
+        queue.end(waiter)
+        countWaiters(-1, of: use)
     }
 
     private func countWaiters(_ more: Int, of use: Use) {
-        accounts[use.rawValue].waiting.add(more, ordering: .relaxed)
-        waiting.add(more, ordering: .sequentiallyConsistent)
+        accounts[use.rawValue].waiting.add(more, ordering: .sequentiallyConsistent)
+        if !use.isReservation { waiting.add(more, ordering: .sequentiallyConsistent) }
     }
 
-    private func serveWaiters() {
-        let served = queues.withLock { queues in
-            var served: [(waiter: Waiter, grant: MemoryGrant)] = []
-            for use in Use.allCases {
-                while let next = queues.byUse[use.rawValue].first, fits(next.bytes, for: use) {
-                    served.append(
-                        (queues.byUse[use.rawValue].removeFirst(), MemoryGrant(next.bytes, for: use, in: self)))
-                    countWaiters(-1, of: use)
-                }
-            }
-            return served
+    private func serve(_ use: Use) {
+        let account = accounts[use.rawValue]
+        guard account.waiting.load(ordering: .sequentiallyConsistent) > 0,
+            account.waits.withLock({ !exchange(&$0.isServing, with: true) })
+        else { return }
+        while let (waiter, grant) = grantNext(of: use) {
+            waiter.granted(grant)
+            if waiter.claimant.lane != nil { account.waits.withLock { end(waiter, in: &$0.queue, of: use) } }
         }
-        for (waiter, grant) in served { waiter.granted(grant) }
+    }
+
+    /// A claim in a lane counts as waiting until its grant is passed on, so that the lane's next one can't overtake it.
+    private func grantNext(of use: Use) -> (WaitQueue.Waiter, MemoryGrant)? {
+        let account = accounts[use.rawValue]
+        return account.waits.withLock { waits in
+            let mayOverdraw = use == .intake && !account.isOverdrawn.load(ordering: .sequentiallyConsistent)
+            guard let (waiter, overdraws) = waits.queue.popNext(at: level(of: use), mayOverdraw: mayOverdraw) else {
+                waits.isServing = false
+                return nil
+            }
+            if waiter.claimant.lane == nil { end(waiter, in: &waits.queue, of: use) }
+            if overdraws { account.isOverdrawn.store(true, ordering: .sequentiallyConsistent) }
+            return (waiter, MemoryGrant(overdraws ? 0 : waiter.bytes, for: use, in: self, isOverdraft: overdraws))
+        }
+    }
+
+    fileprivate func endOverdraft(of use: Use) {
+        accounts[use.rawValue].isOverdrawn.store(false, ordering: .sequentiallyConsistent)
+        serve(use)
     }
 }
 
@@ -243,15 +310,24 @@ package final class MemoryGrant: Sendable {
     private let budget: MemoryBudget
     private let use: MemoryBudget.Use
     private let counted: Atomic<Int>
+    /// Whether it is the one grant that lets its holder exceed the limit. It counts no bytes.
+    package let isOverdraft: Bool
 
     /// Counts the bytes without asking: for memory that is taken already, or that can't be refused.
-    package init(_ bytes: Int = 0, for use: MemoryBudget.Use, in budget: MemoryBudget) {
-        (self.budget, self.use) = (budget, use)
+    package convenience init(_ bytes: Int = 0, for use: MemoryBudget.Use, in budget: MemoryBudget) {
+        self.init(bytes, for: use, in: budget, isOverdraft: false)
+    }
+
+    fileprivate init(_ bytes: Int, for use: MemoryBudget.Use, in budget: MemoryBudget, isOverdraft: Bool) {
+        (self.budget, self.use, self.isOverdraft) = (budget, use, isOverdraft)
         counted = Atomic(bytes)
         if bytes != 0 { budget.change(use, by: bytes) }
     }
 
-    deinit { resize(to: 0) }
+    deinit {
+        resize(to: 0)
+        if isOverdraft { budget.endOverdraft(of: use) }
+    }
 
     package var bytes: Int { counted.load(ordering: .relaxed) }
 
@@ -260,4 +336,35 @@ package final class MemoryGrant: Sendable {
         let old = counted.exchange(bytes, ordering: .relaxed)
         if bytes != old { budget.change(use, by: bytes - old) }
     }
+}
+
+/// A claim whose owner looks for the grant when it is woken. The wait, or the grant, ends with this object.
+package final class PendingGrant: Sendable {
+    private final class Box: Sendable { let grant: Mutex<MemoryGrant?> = Mutex(nil) }
+
+    private let budget: MemoryBudget
+    private let box: Box = Box()
+    private let ticket: MemoryBudget.Ticket?
+
+    /// - Parameter wake: called on any thread once the claim is granted, unless the use admits it at once.
+    package init(
+        _ bytes: Int, of use: MemoryBudget.Use, by claimant: Claimant = Claimant(), in budget: MemoryBudget,
+        wake: @escaping @Sendable () -> Void
+    ) {
+        self.budget = budget
+        if budget.admits(bytes, for: use, by: claimant) {
+            ticket = nil
+            box.grant.withLock { $0 = MemoryGrant(bytes, for: use, in: budget) }
+            return
+        }
+        ticket = budget.wait(for: bytes, of: use, by: claimant) { [box] grant in
+            box.grant.withLock { $0 = grant }
+            wake()
+        }
+    }
+
+    deinit { if let ticket, grant == nil { budget.cancel(ticket) } }
+
+    /// Nil while the claim waits.
+    package var grant: MemoryGrant? { box.grant.withLock { $0 } }
 }

@@ -42,6 +42,8 @@ package struct WriteRun: Sendable {
     private var commands: CommandTraits?
     /// When its writes reached this node, on average; 0 if their stages are not timed.
     package var arrival: UInt64 = 0
+    /// Set if it holds writes of pipelines.
+    package var place: WriteLane.Place?
 
     init(_ batch: WriteBatch) { (payload, count, requiredLevel) = (batch.bytes, batch.count, 0) }
 

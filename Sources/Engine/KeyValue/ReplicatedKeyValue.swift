@@ -233,7 +233,7 @@ extension WriteRun {
     }
 
     private func checked(_ proposal: consuming Proposal) -> Proposal {
-        (proposal.isChecked, proposal.arrival) = (true, arrival)
+        (proposal.isChecked, proposal.arrival, proposal.place) = (true, arrival, place)
         return consume proposal
     }
 }

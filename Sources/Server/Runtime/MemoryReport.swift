@@ -17,7 +17,7 @@ package struct MemoryReport: Sendable {
     /// - Parameter memtableBytes: the filled part of the memtables. An arena reserves more, which takes no memory.
     package init(of budget: MemoryBudget, memtableBytes: Int = 0) {
         totalBytes = budget.totalBytes
-        uses = MemoryBudget.Use.allCases.map { ($0, budget.usedBytes(of: $0)) }
+        uses = MemoryBudget.Use.counted.map { ($0, budget.usedBytes(of: $0)) }
         // The figure of `malloc` includes what the store has taken from jemalloc.
         allocatedBytes = MemoryStatistics.all.reduce(MallocStatistics.read()?.allocatedBytes ?? 0) { sum, one in
             guard one.allocator != .jemalloc else { return sum }

@@ -25,7 +25,7 @@ extension NodeMetrics {
             text.sample("strata_memory_limit_bytes", [("use", "\(use)")], Double(budget.limitBytes(of: use)))
         }
         text.family("strata_memory_waiting", .gauge, "Requests and reads that wait for memory.")
-        for use in MemoryBudget.Use.limited {
+        for use in MemoryBudget.Use.limited + MemoryBudget.Use.reservations {
             text.sample("strata_memory_waiting", [("use", "\(use)")], Double(budget.waitingCount(for: use)))
         }
         text.family("strata_memory_allocated_bytes", .gauge, "Bytes allocated from malloc and the store's allocator.")

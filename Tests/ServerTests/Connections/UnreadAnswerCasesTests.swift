@@ -276,6 +276,22 @@ private final class ProblemRouter: ChannelInboundHandler {
         expectAllMemoryBack()
     }
 
+    @Test(arguments: [Spoken.resp, .http]) func aClientThatHasReadPassesACrowdAroundIt(over spoken: Spoken) throws {
+        memory = MemoryBudget(totalBytes: 64 << 20)
+        let reader = try connect(spoken, count: 1, valueBytes: 10)
+        let request = try connect(spoken, count: 1, valueBytes: 300_000)
+        let again = exchange(&request.unsent, with: ByteBuffer())
+        run(milliseconds: 10, reading: [reader])
+        for _ in 0..<100 { _ = try connect(spoken, count: 1, valueBytes: 300_000) }
+        run(milliseconds: 10)
+        reader.unsent = again
+        run(milliseconds: 10)
+        for _ in 0..<100 { _ = try connect(spoken, count: 1, valueBytes: 300_000) }
+        run(milliseconds: 1500, reading: [reader])
+        #expect(reader.numbers == [0, 0] && !peers.contains { $0.isEnded })
+        expectAllMemoryBack()
+    }
+
     @Test func theCursorsOfScanAreCounted() {
         do {
             let cursors = RESPCursors(memory: memory)

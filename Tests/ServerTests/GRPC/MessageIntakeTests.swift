@@ -79,14 +79,16 @@ import Testing
         try finish(wire)
     }
 
-    @Test func largeWritesOfKeysTakeTurnsWithinTheBudgetForWrites() throws {
-        let wires = try (0..<3).map { _ in try connect() }
+    /// Four fit the intake, and one more may overdraw it.
+    @Test func largeWritesOfKeysTakeTurnsWithinTheIntake() throws {
+        let wires = try (0..<6).map { _ in try connect() }
         for wire in wires { try announce(1_000_000, on: 1, of: wire, to: "KeyValue/Put") }
-        #expect(try wires.map(events) == [["1 window"], ["1 window"], []])
+        #expect(try wires.map(events) == Array(repeating: ["1 window"], count: 5) + [[]])
+        #expect(gate.memory.usedBytes(of: .requests) / 1_000_000 == 5)
         try wires[0].cancel(1)
-        #expect(try events(wires[2]) == ["1 window"])
-        try finish(wires[0], wires[1], wires[2])
-        #expect(gate.input.writeSlots.ask(for: 1 << 30) {}.hasBegun)
+        #expect(try events(wires[5]) == ["1 window"])
+        for wire in wires.dropLast() { try wire.finish() }
+        try finish(wires[5])
     }
 
     @Test func aWaitEndsWithARefusal() throws {

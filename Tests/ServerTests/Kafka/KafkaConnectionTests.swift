@@ -229,7 +229,7 @@ private struct Client {
     }
 
     /// Clients that have each sent 60,000 bytes of a request, to a node whose budget has 100,000.
-    private func crowd(_ count: Int) throws -> (clients: [Client], server: KafkaServer, budget: InputBudget) {
+    private func crowd(_ count: Int) throws -> (clients: [Client], server: KafkaServer, budget: MemoryBudget) {
         let gate = ConnectionGate(memory: MemoryBudget(totalBytes: 800_000))
         let server = stage.server(Authenticator(AccessSettings(), connections: gate))
         let clients = try (0..<count).map { _ in
@@ -237,13 +237,13 @@ private struct Client {
             try client.channel.writeInbound(ByteBuffer(bytes: [0, 16, 0, 0] + [UInt8](repeating: 0, count: 59_996)))
             return client
         }
-        return (clients, server, gate.input)
+        return (clients, server, gate.memory)
     }
 
     @Test func largeRequestsTakeTurnsWhileSmallOnesPass() throws {
         let (clients, server, budget) = try crowd(3)
         #expect(clients.map(\.isReading) == [true, false, false])
-        #expect(clients.map(\.channel.isActive) == [true, true, false] && budget.usedBytes == 120_000)
+        #expect(clients.map(\.channel.isActive) == [true, true, false] && budget.usedBytes(of: .requests) == 120_000)
         let small = try Client(server)
         try small.produce(0..<2)
         #expect(stage.count == 2 && small.isReading)
@@ -252,7 +252,7 @@ private struct Client {
         clients[1].channel.embeddedEventLoop.run()
         #expect(clients[1].socket.reads == reads + 1)
         clients[1].channel.close(promise: nil)
-        #expect(budget.usedBytes == 0)
+        #expect(budget.usedBytes(of: .requests) == 0)
     }
 
     @Test func aClientThatStopsInItsRequestIsClosedOnlyIfOthersWait() throws {

@@ -30,7 +30,7 @@ private final class CountingStore: PlainKeysOnly {
             state.looks += 1
             return state.looks
         }
-        let zeros = String(decoding: key, as: UTF8.self).contains("large") ? LargeReads.smallBytesMax : 0
+        let zeros = String(decoding: key, as: UTF8.self).contains("large") ? MemoryBudget.smallBytesMax : 0
         return Array((String(repeating: "0", count: zeros) + "\(count)").utf8)
     }
 

@@ -52,6 +52,8 @@ final class SteppedRedis {
         return channel
     }
 
+    func wait(_ time: TimeAmount) { loop.advanceTime(by: time) }
+
     /// Sends bytes at once, and returns the answers to all of them.
     func exchange(_ text: String, on number: Int = 0) throws -> String {
         try send(text, on: number)

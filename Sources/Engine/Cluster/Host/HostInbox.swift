@@ -74,7 +74,10 @@ extension HostEvent {
     fileprivate var size: Size {
         switch self {
         case .received(_, let messages): Size(bytes: messages.byteCount, receivedBytes: messages.byteCount)
-        case .propose(_, let proposal): Size(bytes: proposal.payload.count, chargedBytes: proposal.countedBytes)
+        case .propose(_, let proposal):
+            Size(
+                bytes: proposal.payload.count, chargedBytes: proposal.countedBytes,
+                isBehindRefusal: proposal.isBehindRefusal)
         case .fetched(let result): Size(bytes: result.frames.byteCount)
         default: Size()
         }
@@ -87,6 +90,7 @@ extension HostEvent {
         var receivedBytes: Int = 0
         /// The bytes that count against the bound of unanswered proposals.
         var chargedBytes: Int = 0
+        var isBehindRefusal: Bool = false
 
         mutating func add(_ other: Size, times sign: Int = 1) {
             bytes += sign * other.bytes
@@ -121,9 +125,6 @@ package protocol WriteWait: Sendable {
 
 /// Thread-safe queue in front of a ``ClusterHost``.
 package final class HostInbox: Sendable {
-    /// The maximum bytes of unanswered proposals, from clients and peers together. Each counts as its payload plus a
-    /// fixed overhead. A proposal beyond them is refused as unavailable, and is not written.
-    static let clientBytesMax: UInt64 = 128 * 1024 * 1024
     /// A turn takes no further bulk events once it has this many bytes, so that control traffic does not wait long.
     static let turnBytesMax = 4 * 1024 * 1024
     /// Larger events are left to the host's own thread, so that the thread that brings them can fetch the next.
@@ -190,7 +191,8 @@ package final class HostInbox: Sendable {
     /// Nil if the stages of writes are not timed.
     package let timer: (any WriteTimer)?
     package let memory: MemoryBudget
-    let writeAccount: WriteAccount
+    /// For the proposals of this node and its clients, and for those that its peers forward.
+    let writeAccount, forwardAccount: WriteAccount
     let clockVerdict: PublishedVerdict = PublishedVerdict()
     let received: ReceivedBytes = ReceivedBytes()
     /// Whether so many received entries wait for the host or the disk that the transports must stop reading the bulk
@@ -212,7 +214,9 @@ package final class HostInbox: Sendable {
         takeTurn: @escaping @Sendable () -> Void
     ) {
         self.memory = memory
-        writeAccount = WriteAccount(counters: counters, memory: memory)
+        writeAccount = WriteAccount(bytesMax: WriteAccount.clientBytes(in: memory), counters: counters, memory: memory)
+        forwardAccount = WriteAccount(
+            bytesMax: 2 * WriteAccount.forwardedBytes(in: memory), counters: counters, memory: memory)
         self.writes = writes
         self.timer = timer
         self.diagnostics = diagnostics
@@ -275,14 +279,12 @@ package final class HostInbox: Sendable {
 
     /// Charges a proposal to the budget. Returns false if it must be refused.
     private func admits(_ size: HostEvent.Size) -> Bool {
-        size.chargedBytes == 0 || writeAccount.admit(size.chargedBytes)
+        size.chargedBytes == 0 || !size.isBehindRefusal && writeAccount.admit(size.chargedBytes)
     }
-
-    private static let tooManyWrites = RequestError.unavailable("too many writes are waiting on this node; slow down")
 
     private func enqueue(_ event: consuming HostEvent, lane: PeerLane, mayTakeTurn: Bool) {
         let size = event.size
-        guard admits(size) else { return event.refuse(Self.tooManyWrites) }
+        guard admits(size) else { return event.refuse(.noRoom(.tooManyWrites)) }
         // A closure can't consume what it captures, so it leaves an event without references behind.
         enqueue(size, lane: lane, mayTakeTurn: mayTakeTurn) { $0.append(exchange(&event, with: .connected(NodeID(0)))) }
     }
@@ -295,7 +297,7 @@ package final class HostInbox: Sendable {
                 sum.add(size)
                 place += 1
             } else {
-                events.remove(at: place).refuse(Self.tooManyWrites)
+                events.remove(at: place).refuse(.noRoom(.tooManyWrites))
             }
         }
         enqueue(sum, lane: lane, mayTakeTurn: mayTakeTurn) { queue in events.moveEach { queue.append($0) } }

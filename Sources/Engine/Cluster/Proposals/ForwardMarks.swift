@@ -27,17 +27,23 @@ struct SessionFloors {
     private static let sessionsMax: Int = 8
 
     private var term: Term = 0
-    private var floors: [NodeID: [(session: UInt64, requests: UInt64)]] = [:]
+    private var floors: [NodeID: [(session: UInt64, requests: UInt64, lane: WriteLane)]] = [:]
 
-    /// Notes the header of a message that has arrived in its own term.
-    mutating func note(_ header: SessionHeader, from node: NodeID) {
+    /// Notes the header of a message that has arrived in its own term, and returns the lane of its session. A broken
+    /// lane ends once the sender has seen the refusal.
+    mutating func note(_ header: SessionHeader, from node: NodeID) -> WriteLane {
         if header.term != term { (term, floors) = (header.term, [:]) }
         let requests = header.firstOpen &- header.id
-        if let place = floors[node]?.lastIndex(where: { $0.session == header.id }) {
-            if floors[node]?[place].requests ?? 0 < requests { floors[node]?[place].requests = requests }
-        } else {
-            floors[node] = (floors[node] ?? []).suffix(Self.sessionsMax - 1) + [(header.id, requests)]
+        guard let place = floors[node]?.lastIndex(where: { $0.session == header.id }), var floor = floors[node]?[place]
+        else {
+            let lane = WriteLane()
+            floors[node] = (floors[node] ?? []).suffix(Self.sessionsMax - 1) + [(header.id, requests, lane)]
+            return lane
         }
+        floor.requests = max(floor.requests, requests)
+        if floor.lane.isBroken(before: requests) { floor.lane = WriteLane() }
+        floors[node]?[place] = floor
+        return floor.lane
     }
 
     /// Whether the leader of `term` may append a write.

@@ -67,6 +67,11 @@ struct ForwardedProposals {
     var count: Int { sent.count }
     var commandCount: Int { sent.reduce(0) { $0 + $1.proposal.commandCount } }
 
+    /// The bytes of the group's proposals that their leader has not answered.
+    func byteCount(of group: GroupID) -> Int {
+        sent.indices.reduce(0) { $0 + (sent[$1].group == group ? sent[$1].proposal.countedBytes : 0) }
+    }
+
     func contains(where isMeant: (SentProposal) -> Bool) -> Bool { sent.contains(where: isMeant) }
 
     /// The oldest proposal that is open in this node's session.

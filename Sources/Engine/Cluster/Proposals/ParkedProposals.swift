@@ -64,7 +64,7 @@ final class ParkedProposals: HostPart {
         guard self.count + count < settings.parkedMax,
             self.bytes + bytes + proposal.payload.count <= settings.parkedBytesMax
         else {
-            proposal.answer(.failure(.unavailable("no leader, and too many writes wait for one")))
+            proposal.answer(.failure(.noRoom(.tooManyParked)))
             return false
         }
         return true
@@ -112,11 +112,11 @@ final class ParkedProposals: HostPart {
         schedule.touch(group)
     }
 
-    /// Fails a parked proposal if it has timed out, and returns whether it did.
+    /// Fails a parked proposal if it has timed out or must not run, and returns whether it did.
     private func expire(_ proposal: Proposal, hasLeader: Bool) -> Bool {
         let limit =
             proposal.mayForward || hasLeader ? proposal.deadline : min(proposal.deadline, proposal.leaderDeadline)
-        guard limit <= now else { return false }
+        guard limit <= now else { return proposal.refuseIfBehindRefusal() }
         if !fence.failIfFenced(proposal) { proposal.answer(.failure(.unavailable("no leader was found in time"))) }
         return true
     }

@@ -34,6 +34,8 @@ package struct Proposal: Sendable {
     var isUnordered = false
     /// Set on the leader for a write that a peer has forwarded in its session.
     var origin: ForwardOrigin?
+    /// Set if the proposal must not run behind an earlier one of its sender that found no room.
+    package var place: WriteLane.Place?
     /// Whether the command frees the disk space that others wait for. It overtakes them, and gets an entry of its own.
     package var freesSpace: Bool = false
     /// The node that is believed to lead the group, for a request between groups. This node needs no replica. Such a
@@ -106,8 +108,18 @@ package struct Proposal: Sendable {
 
     /// Gives the proposer the proposal's outcome. Must be called exactly once.
     func answer(_ result: Result<UInt64, RequestError>) {
+        if case .failure(let error) = result, let place, error.isLackOfRoom { place.noteRefusal() }
         refund()
         completion(result)
+    }
+
+    var isBehindRefusal: Bool { place?.isBehindRefusal == true }
+
+    /// Refuses the proposal if an earlier one of its lane found no room, and returns whether it did.
+    func refuseIfBehindRefusal() -> Bool {
+        guard isBehindRefusal else { return false }
+        answer(.failure(.noRoom(.behindRefusal)))
+        return true
     }
 
     /// Gives the proposer the answer of each command, in place of ``answer(_:)``.

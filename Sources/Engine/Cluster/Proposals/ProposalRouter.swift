@@ -1,6 +1,9 @@
 // Takes a proposal to its group's leader. A client's proposal normally enters the group's queue. If the turn finds
 // that another node leads, the proposal is forwarded; if it can go nowhere yet, it is parked. A forwarded proposal is
 // sent again only if it was certainly not applied, because a second copy could be applied too.
+//
+// A follower forwards only a window of writes of keys. The others wait in the group's queue, which slows their clients
+// down. A leader that has no room returns a write and all behind it, and the follower sends them again after a pause.
 import Raft
 
 final class ProposalRouter: HostPart {
@@ -8,6 +11,8 @@ final class ProposalRouter: HostPart {
     private static let replacedGraceTicks: UInt64 = 2
     /// Ticks in which the answers that reached this node during a long pause are read from their sockets.
     private static let unreadAnswersTicks: UInt64 = 5
+    /// Nanoseconds for which a leader gets no writes after it has returned one for lack of room.
+    private static let pauseTime: UInt64 = 10_000_000
 
     let context: HostContext
     private let groups: GroupTable
@@ -19,6 +24,7 @@ final class ProposalRouter: HostPart {
     private var batch: ProposalBatch = ProposalBatch()
     /// Makes the relays take turns, as one of them may not reach the leader either.
     private var relayCount: Int = 0
+    private var pausedUntil: UInt64 = 0
 
     init(context: HostContext, groups: GroupTable, liveness: Liveness, fence: FeatureFence, seed: UInt64) {
         (self.context, self.groups, self.liveness, self.fence) = (context, groups, liveness, fence)
@@ -84,16 +90,46 @@ final class ProposalRouter: HostPart {
         guard !group.proposer.queue.isEmpty, !forwarded.mustKeepOrder(group.id, leader: group.core.leader) else {
             return
         }
+        let bytes = group.id == .keyValue && group.core.role != .leader ? paceForwarding(in: group) : .max
+        guard bytes > 0 else { return }
         defer { batch.removeAll() }
-        group.proposer.proposeWaiting(in: group, batch: &batch)
+        group.proposer.proposeWaiting(in: group, batch: &batch, forwardableBytes: bytes)
+        if bytes < .max, !group.proposer.queue.isEmpty { group.proposer.postpone(in: group) }
         guard !batch.proposals.isEmpty else { return }
         parked.prepend(batch.proposals, for: group.id) { proposal, isBehind in
             !forward(proposal, to: group, mustWait: isBehind)
         }
     }
 
+    /// Returns the bytes of writes that may leave the queue now. Those that would be parked all leave, to keep their
+    /// order. A write that has waited for most of its time is refused, because its outcome could not be settled.
+    private func paceForwarding(in group: Group) -> Int {
+        let sentBytes = forwarded.byteCount(of: group.id)
+        let window = WriteAccount.forwardedBytes(in: inbox.memory) / max(1, context.otherMembers.count)
+        guard reachableLeader(of: group) != nil, takesWrites(in: group) else { return .max }
+        if sentBytes > 0 || pausedUntil > 0, group.proposer.queue.firstDeadline <= now + settlingTime {
+            group.proposer.expireQueued(dueBy: now + settlingTime, .leaderIsBehind)
+        }
+        if now >= pausedUntil { pausedUntil = 0 }
+        if pausedUntil == 0, sentBytes == 0 || sentBytes + group.proposer.queue.firstBytes <= window {
+            return max(1, window - sentBytes)
+        }
+        group.proposer.postpone(in: group)
+        return 0
+    }
+
+    /// On a new node or connection, the leader's messages may arrive before this node can send to it. A proposal sent
+    /// then would be lost.
+    private func reachableLeader(of group: Group) -> NodeID? {
+        guard let leader = group.core.leader, leader != member.id, environment.canReach(leader),
+            !liveness.peers.isInDoubt(leader, now: now)
+        else { return nil }
+        return leader
+    }
+
     /// Forwards or answers a proposal; false when it has to wait.
     private func forward(_ proposal: Proposal, to group: Group, mustWait: Bool) -> Bool {
+        if proposal.refuseIfBehindRefusal() { return true }
         guard proposal.mayForward else {
             // Redirect the proposer to the leader, or wait while none is known.
             if group.core.leader == nil, now < proposal.leaderDeadline { return false }
@@ -104,11 +140,7 @@ final class ProposalRouter: HostPart {
             proposal.answer(.failure(.unavailable("this node was removed from the cluster; ask another one")))
             return true
         }
-        // On a new node or connection, the leader's messages may arrive before this node can send to it. A proposal
-        // sent then would be lost.
-        guard !mustWait, let leader = group.core.leader, leader != member.id, environment.canReach(leader),
-            !liveness.peers.isInDoubt(leader, now: now)
-        else { return false }
+        guard !mustWait, let leader = reachableLeader(of: group) else { return false }
         guard group.id == .keyValue, fence.canRead(FeatureLevel.forwardSessions, leader) else {
             send(proposal, of: group.id, to: leader)
             return true
@@ -135,14 +167,16 @@ final class ProposalRouter: HostPart {
         let (request, id) = (forward.request, forward.group)
         // Only forwarded writes of keys come from clients. Proposals for other groups are the cluster's own work.
         if id == .keyValue { outbox.noteAsking(peer, now: now) }
+        var place: WriteLane.Place?
         if let session = forward.session {
-            guard let group = groups[id], group.proposer.note(session, from: peer, in: group) else {
+            guard let group = groups[id], let lane = group.proposer.note(session, from: peer, in: group) else {
                 return outbox.add(
                     ForwardedResult(request: request, result: .failure(.notLeader(leader: nil))), to: peer)
             }
             if forward.payload.isEmpty {
                 return outbox.add(ForwardedResult(request: request, result: .success(group.core.lastIndex)), to: peer)
             }
+            place = WriteLane.Place(request &- session.id, in: lane)
         }
         // Count the operations here instead of trusting the peer: the count assigns the answers of a joined entry.
         let operations = groups[forward.group]?.machine.answerCount(of: forward.payload) ?? 1
@@ -156,7 +190,7 @@ final class ProposalRouter: HostPart {
                 inbox.post(.run { $0.router.send(result, of: id, to: peer) }, lane: .control)
             }
         }
-        proposal.isUnordered = true
+        (proposal.isUnordered, proposal.place) = (true, place)
         proposal.origin = forward.session.map { ForwardOrigin(node: peer, request: request, session: $0) }
         if id == .keyValue { proposal.arrival = now }
         if forward.isRelayed, let leader = context.callbacks.leaderOf(id), leader != peer {
@@ -165,10 +199,10 @@ final class ProposalRouter: HostPart {
         guard groups[id] != nil || proposal.addressee ?? member.id != member.id else {
             return proposal.answer(.failure(.notLeader(leader: nil)))
         }
-        guard inbox.writeAccount.admit(proposal.countedBytes) else {
-            return proposal.answer(.failure(.unavailable("too many writes are waiting on the leader; slow down")))
+        guard !proposal.isBehindRefusal, inbox.forwardAccount.admit(proposal.countedBytes) else {
+            return proposal.answer(.failure(.noRoom(.leaderIsFull)))
         }
-        proposal.noteCharged(to: inbox.writeAccount)
+        proposal.noteCharged(to: inbox.forwardAccount)
         accept(proposal, for: forward.group)
     }
 
@@ -192,6 +226,9 @@ final class ProposalRouter: HostPart {
         if sent.proposal.addressee != nil {
             sent.proposal.answer(result.result)
         } else if case .failure(.notLeader) = result.result {
+            release(forwarded.takeBack(sent), of: sent.group)
+        } else if case .failure(let error) = result.result, error.isLackOfRoom, sent.inSession != nil {
+            pausedUntil = now + Self.pauseTime
             release(forwarded.takeBack(sent), of: sent.group)
         } else {
             forwarded.hold(HeldAnswer(result, to: sent, now: now))
@@ -308,13 +345,18 @@ extension ProposalRouter {
         SessionHeader(id: forwarded.sessionID, term: session.term, firstOpen: firstOpen)
     }
 
+    /// False while the open writes must be settled first.
+    private func takesWrites(in group: Group) -> Bool {
+        !session.isInDoubt && session.term == group.core.term || forwarded.oldestInSession == nil
+    }
+
     /// Sends a write of keys; false if it must wait until the open ones are settled.
     private func sendInSession(_ proposal: Proposal, to leader: NodeID, in group: Group) -> Bool {
         if forwarded.oldestInSession == nil {
             session.begin(in: group.core.term, applied: group.applier.applied)
             if context.keysObserver == nil { context.observeKeys { [unowned self] in search($0) } }
         }
-        guard !session.isInDoubt, session.term == group.core.term else { return false }
+        guard takesWrites(in: group) else { return false }
         let doubtTime = max(now + settlingTime / 2, proposal.deadline - min(proposal.deadline, settlingTime))
         send(
             proposal, of: group.id, to: leader,
@@ -347,7 +389,7 @@ extension ProposalRouter {
                 continue
             }
             sent.proposal.answer(
-                .failure(isLate ? .unavailable("no leader took the write in time") : ParkedProposals.rightsChanged))
+                .failure(isLate ? .noRoom(.leaderIsBehind) : ParkedProposals.rightsChanged))
             release(forwarded.end(sent, isDone: false), of: sent.group)
         }
         // This node may have been cut off while a right was taken away.

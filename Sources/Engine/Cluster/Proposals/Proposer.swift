@@ -35,14 +35,20 @@ final class Proposer {
     /// Queues proposals that a leader has returned. They are older than those that wait, so they go first.
     func requeue(_ proposals: [Proposal]) { queue.putInFront(proposals) }
 
+    /// Makes the host try the queue again in a moment.
+    func postpone(in group: Group) {
+        queue.postpone(now: context.now)
+        context.schedule.delay(group)
+    }
+
     /// Removes all queued proposals.
     func drainQueue() -> [Proposal] { queue.drain() }
 
-    /// Notes which writes of a peer's session may still be appended. Returns false unless this node leads in its term.
-    func note(_ session: SessionHeader, from peer: NodeID, in group: Group) -> Bool {
-        guard group.core.role == .leader, group.core.term == session.term else { return false }
-        floors.note(session, from: peer)
-        return true
+    /// Notes which writes of a peer's session may still be appended.
+    /// - Returns: the session's lane; nil unless this node leads in its term.
+    func note(_ session: SessionHeader, from peer: NodeID, in group: Group) -> WriteLane? {
+        guard group.core.role == .leader, group.core.term == session.term else { return nil }
+        return floors.note(session, from: peer)
     }
 
     /// Refuses the queued commands that store data.
@@ -65,12 +71,16 @@ final class Proposer {
     // MARK: proposing
 
     /// Proposes the queued commands. If this node does not lead, leaves them in `batch` instead.
-    /// - Parameter batch: empty at the start.
-    func proposeWaiting(in group: Group, batch: inout ProposalBatch) {
-        guard group.core.role == .leader else { return queue.drain(into: &batch.proposals) }
+    /// - Parameters:
+    ///   - batch: empty at the start.
+    ///   - forwardableBytes: bounds the commands that are left in `batch`. The first one may exceed it.
+    func proposeWaiting(in group: Group, batch: inout ProposalBatch, forwardableBytes: Int) {
+        guard group.core.role == .leader else { return queue.drain(upTo: forwardableBytes, into: &batch.proposals) }
         if !group.isTransferring { drainDue(in: group, into: &batch.proposals) }
         if batch.proposals.isEmpty { return }
-        batch.proposals.keep { !refuseSettled($0, in: group) && !refuseUnreadable($0) && !refuseGrowth($0) }
+        batch.proposals.keep {
+            !refuseSettled($0, in: group) && !$0.refuseIfBehindRefusal() && !refuseUnreadable($0) && !refuseGrowth($0)
+        }
         let duplicates = admit(&batch.proposals, in: group)
         if batch.proposals.isEmpty { return follow(duplicates, term: group.core.term) }
         assert(
@@ -85,7 +95,7 @@ final class Proposer {
             switch error {
             case .notLeader: return
             case .transferring: batch.proposals.fail(.unavailable("leadership is being handed over; try again"))
-            case .overloaded: batch.proposals.fail(.unavailable("too many writes wait for a quorum; slow down"))
+            case .overloaded: batch.proposals.fail(.noRoom(.tooManyUncommitted))
             }
             batch.removeAll()
         }
@@ -110,10 +120,7 @@ final class Proposer {
             in: group, first: queue.firstBytes, deadline: queue.firstDeadline, now: now)
         let granted = min(group.grantedBytes, proposable)
         if granted > 0 { queue.drain(upTo: granted, into: &due) }
-        if !queue.isEmpty, granted == proposable {
-            queue.postpone(now: now)
-            context.schedule.delay(group)
-        }
+        if !queue.isEmpty, granted == proposable { postpone(in: group) }
         if queue.beginReservation(in: &due, now: now, of: reserving), !queue.isEmpty {
             context.schedule.delay(group)
         }
@@ -144,8 +151,7 @@ final class Proposer {
         }
         if !postponed.isEmpty {
             queue.putInFront(postponed)
-            queue.postpone(now: context.now)
-            context.schedule.delay(group)
+            postpone(in: group)
         }
         return duplicates
     }
@@ -283,11 +289,14 @@ final class Proposer {
 
     func expire(now: UInt64, isLeader: Bool) {
         if !writes.isEmpty { writes.drainExpired(now: now).fail(.unknown("no quorum answered in time")) }
+        expireQueued(dueBy: now, isLeader ? .storeIsBehind : .leaderIsBehind)
+    }
+
+    /// Refuses the queued commands whose time ends by `time`, and those that must not run behind them.
+    func expireQueued(dueBy time: UInt64, _ reason: RequestError.NoRoom) {
         guard !queue.isEmpty else { return }
-        queue.drainExpired(now: now).fail(
-            .unavailable(
-                isLeader
-                    ? "the store is behind with its background work; slow down" : "no leader took the write in time"))
+        queue.drainExpired(now: time).fail(.noRoom(reason))
+        queue.drain(where: \.isBehindRefusal).fail(.noRoom(.behindRefusal))
     }
 
     /// Frees the lists that a burst has made long.

@@ -1,48 +1,59 @@
-// Counts the proposals that a node has accepted and not answered, and decides which it accepts. Large proposals can't
-// take the space that small ones need, and writes that wait elsewhere can't take the whole share from either.
+// Counts the proposals that a node has accepted and not answered. Large writes wait before they come here, so its bound
+// is a last resort, as for a flood of small ones. Large proposals can't take the space that small ones need.
 import Synchronization
 
-/// The bytes of a node's unanswered proposals. Any thread may use it.
+/// The bytes of the unanswered proposals of one origin. Any thread may use it.
 final class WriteAccount: Sendable {
+    /// The most bytes of unanswered proposals from a node's own clients, or the share and the ceiling of writes together
+    /// if that is less. Each counts as its payload plus a fixed overhead. A further one is refused as unavailable, and
+    /// is not written.
+    static let clientBytesMax: Int = 256 * 1024 * 1024
+    /// The most bytes of writes that the followers forward to a leader together, or the share for writes if that is
+    /// less. Further ones wait on their follower. A leader takes twice as much, and returns the rest to its sender.
+    static let forwardedBytesMax: Int = 32 * 1024 * 1024
     /// Small proposals are accepted although large ones fill the memory, up to a quarter of the share for writes and at
     /// most this many bytes. Further ones are refused as unavailable.
     static let smallReserveBytesMax: Int = 16 * 1024 * 1024
 
     private let counters: HostCounters
     private let memory: MemoryBudget
+    private let bytesMax: Int
     private let largeBytes: Atomic<Int> = Atomic(0)
+    private let smallBytes: Atomic<Int> = Atomic(0)
 
-    init(counters: HostCounters, memory: MemoryBudget) { (self.counters, self.memory) = (counters, memory) }
+    init(bytesMax: Int, counters: HostCounters, memory: MemoryBudget) {
+        (self.bytesMax, self.counters, self.memory) = (bytesMax, counters, memory)
+    }
 
-    /// Counts a proposal, unless there is no space for it. Any size is accepted while little else waits.
+    static func clientBytes(in memory: MemoryBudget) -> Int {
+        min(memory.shareBytes(of: .writes) + memory.ceilingBytes(of: .writes), clientBytesMax)
+    }
+
+    static func forwardedBytes(in memory: MemoryBudget) -> Int {
+        min(memory.shareBytes(of: .writes), forwardedBytesMax)
+    }
+
+    /// Counts a proposal, unless there is no space for it. Any size is accepted while little else waits. Threads that
+    /// ask at the same moment may each succeed.
     func admit(_ bytes: Int) -> Bool {
-        let total = Int(counters.clientBytes.add(UInt64(bytes), ordering: .relaxed).newValue)
-        guard hasSpace(for: bytes, total: total) else {
-            counters.clientBytes.subtract(UInt64(bytes), ordering: .relaxed)
-            return false
+        let small = smallBytes.load(ordering: .relaxed)
+        let total = small + largeBytes.load(ordering: .relaxed)
+        if total + bytes > bytesMax, total > bytesMax / 4 {
+            let reserve = min(memory.shareBytes(of: .writes) / 4, Self.smallReserveBytesMax)
+            guard bytes <= MemoryBudget.smallBytesMax, small == 0 || small + bytes <= reserve else { return false }
         }
-        if bytes > MemoryBudget.smallBytesMax { largeBytes.add(bytes, ordering: .relaxed) }
-        memory.change(.writes, by: bytes)
+        count(bytes, times: 1)
         return true
     }
 
-    /// - Parameter total: the bytes of all proposals, with this one.
-    private func hasSpace(for bytes: Int, total: Int) -> Bool {
-        let share = memory.shareBytes(of: .writes)
-        if total <= HostInbox.clientBytesMax {
-            if total <= share || total - bytes <= share / 2 || bytes <= memory.availableBytes(for: .writes) {
-                return true
-            }
-        }
-        guard bytes <= MemoryBudget.smallBytesMax else { return false }
-        let small = total - largeBytes.load(ordering: .relaxed)
-        return small <= max(bytes, min(share / 4, Self.smallReserveBytesMax))
-    }
+    func refund(_ bytes: Int) { count(bytes, times: -1) }
 
-    func refund(_ bytes: Int) {
-        if bytes > MemoryBudget.smallBytesMax { largeBytes.subtract(bytes, ordering: .relaxed) }
-        let charged = counters.clientBytes.subtract(UInt64(bytes), ordering: .relaxed).oldValue
-        assert(charged >= bytes, "a proposal is answered only once")
-        memory.change(.writes, by: -bytes)
+    private func count(_ bytes: Int, times sign: Int) {
+        let (_, left) =
+            bytes > MemoryBudget.smallBytesMax
+            ? largeBytes.add(sign * bytes, ordering: .relaxed) : smallBytes.add(sign * bytes, ordering: .relaxed)
+        assert(left >= 0, "a proposal is answered only once")
+        counters.clientBytes.wrappingAdd(UInt64(truncatingIfNeeded: sign * bytes), ordering: .relaxed)
+        memory.change(.writes, by: sign * bytes)
     }
 }

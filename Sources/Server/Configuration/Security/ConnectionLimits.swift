@@ -81,7 +81,7 @@ package enum ConnectionDrop: String, CaseIterable, Sendable {
     /// There are too many connections, in all or from its address.
     case limit
     /// It was an unauthenticated connection, and a newer connection needed its place; or it held most of a
-    /// ``SharedBudget``; or the ``InputBudget`` needed its share.
+    /// ``SharedBudget``; or other large requests needed its memory.
     case evicted
     /// It was an unauthenticated connection for too long.
     case deadline

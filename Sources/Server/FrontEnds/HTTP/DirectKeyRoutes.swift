@@ -1,5 +1,6 @@
 // Answers ordinary requests for keys on the event loop, without a task. It gives everything else back for Hummingbird,
 // also every request with a mistake: so an error's wording exists once.
+import Cluster
 import FrontEndKit
 import Glibc
 import HTTPTypes
@@ -125,6 +126,7 @@ extension DirectKeyRoutes: KeyClient {
     func capacity(for tag: UInt64) -> AnswerCapacity { dispatcher == nil ? .gone : .free }
 
     var mayOverdraw: Bool { dispatcher?.flow.mayOverdraw == true }
+    var rank: Claimant.Rank { dispatcher?.flow.rank ?? .unknown }
 
     func accept(_ result: KeyAnswer, to tag: UInt64) -> Int {
         guard let running else { return 0 }

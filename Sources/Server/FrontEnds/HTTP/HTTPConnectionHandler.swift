@@ -101,6 +101,7 @@ final class HTTPConnectionHandler: ChannelDuplexHandler, RemovableChannelHandler
                 return refuse(
                     .tooManyRequests, "too many requests before authentication; wait for the first answer", context)
             }
+            if exchanges.isEmpty { flow.noteNewRound() }
             input = .readingBody(deadline: nil)
             decoderStep = RequestDecoder.NextStep(after: head)
             let isOld = Self.isOld(head.version)

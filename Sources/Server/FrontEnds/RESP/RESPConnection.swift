@@ -65,8 +65,7 @@ final class RESPConnection: StreamHandler {
     /// The scripts that this pass has read in a row. They start together when it ends.
     private var unsentScripts: [ScriptGroup.Member] = []
 
-    /// The tag of the first request that the client has sent since it had all its answers.
-    private var pipelineStart: UInt64 = 0
+    private var pipeline: RESPPipeline = RESPPipeline()
     /// Until when a command is refused; see ``RESPLimits/scriptFallbackTime``.
     private var refusesUntil: NIODeadline?
 
@@ -95,7 +94,7 @@ extension RESPConnection {
     /// Input reaches a pass only if one of its commands closes the channel.
     func take(_ bytes: ByteBuffer) {
         guard flow.admit(bytes), !isParsing else { return }
-        if parser.bufferedBytes == 0, isAnswered { pipelineStart = answers.oldest }
+        if parser.bufferedBytes == 0, isAnswered { pipeline.begin(at: answers.oldest, on: flow, in: writeOrder) }
         parser.append(bytes)
     }
 
@@ -169,7 +168,7 @@ extension RESPConnection {
     private func countMemory() {
         let buffered = parser.bufferedBytes
         // A few bytes are usually still in the channel's own buffer.
-        let bufferBytes = buffered > InputBudget.uncountedBytesMax ? parser.capacityBytes : 0
+        let bufferBytes = buffered > MemoryBudget.smallBytesMax ? parser.capacityBytes : 0
         flow.holdInput(
             bytes: buffered + transaction.queuedBytes + answers.inFlightBytes,
             awaitsAnswer: intake != .open || !isAnswered,
@@ -202,7 +201,7 @@ extension RESPConnection {
                     held.take()
                     ?? access.screen(
                         RESPRequest(parser), bytes: parser.argumentBytes, on: flow,
-                        isAlone: isAnswered && answers.oldest == pipelineStart && parser.isAtLastCommand)
+                        isAlone: isAnswered && answers.oldest == pipeline.start && parser.isAtLastCommand)
             } catch {
                 reply(.fatal("ERR Protocol error: \(error.message)"))
                 return false
@@ -350,6 +349,10 @@ extension RESPConnection {
     /// Scripts wait for all earlier requests, because they may read and write anything.
     private func runScripts(_ plan: RESPPlan) -> Bool {
         guard answers.inFlight == unsentScripts.count, answers.allowsWriteWithValues else { return false }
+        if pipeline.isRefused {
+            reply(RESPReply(failure: .noRoom(.behindRefusal), request: nil))
+            return true
+        }
         phase = .scripting
         let job = ScriptJob(
             comparisons: plan.comparisons, steps: plan.steps, scripts: plan.scripts, caller: access.caller,
@@ -447,6 +450,7 @@ extension RESPConnection: KeyClient {
     }
 
     var mayOverdraw: Bool { flow.mayOverdraw }
+    var rank: Claimant.Rank { flow.rank }
 
     func firstUnanswered(from tag: UInt64) -> UInt64 { answers.firstUnanswered(from: tag) }
 
@@ -458,6 +462,7 @@ extension RESPConnection: KeyClient {
         case .failed, .refused: isLone = isLoneScript(tag)
         default: break
         }
+        if case .failed(let error, _) = answer, phase != .reading { pipeline.note(error, on: flow, in: writeOrder) }
         if isLone, case .failed(.unknown, _) = answer {
             refusesUntil = flow.channel.map { $0.eventLoop.now + RESPLimits.scriptFallbackTime }
         }
@@ -466,7 +471,7 @@ extension RESPConnection: KeyClient {
 
     /// Whether a request is a script that is not part of a pipeline.
     private func isLoneScript(_ tag: UInt64) -> Bool {
-        tag == pipelineStart && answers.count == 1 && answers.isScript(tag) && !isParsing && parser.bufferedBytes == 0
+        tag == pipeline.start && answers.count == 1 && answers.isScript(tag) && !isParsing && parser.bufferedBytes == 0
     }
 
     func sendAnswers() {

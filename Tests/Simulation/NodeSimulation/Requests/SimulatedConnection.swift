@@ -54,8 +54,7 @@ final class SimulatedConnection: KeyClient {
     /// How long a large answer holds the node's memory, because the client reads slowly.
     var readTime: UInt64 = 0
     /// The number of requests that the client has sent, and of those that the layer has got. Tags count from 0.
-    private(set) var sentCount: UInt64 = 0
-    private(set) var submittedCount: UInt64 = 0
+    private var sentCount: UInt64 = 0
     /// Nil once the node's process has ended.
     private(set) weak var node: SimulatedRequests?
     private var unanswered: [UInt64: Unanswered] = [:]
@@ -87,7 +86,6 @@ final class SimulatedConnection: KeyClient {
 
     private func submit(_ request: Request, tag: UInt64, to node: SimulatedRequests) {
         unanswered[tag]?.begun = node.now
-        submittedCount += 1
         let ticket = KeyTicket(
             from: self, tag: tag, caller: .unchecked, counting: .paid, receivedBytes: request.byteCount, begun: node.now
         )

@@ -10,7 +10,8 @@ final class MemoryOracle {
     /// The largest value or batch of the loads, with its headers.
     private static let entryBytesMax: Int = 34 << 10
     /// The uses that hold nothing without clients. The others are state, or caches.
-    private static let passing: [MemoryBudget.Use] = [.requests, .writes, .answers, .log, .peers, .maintenance]
+    private static let passing: [MemoryBudget.Use] =
+        [.requests, .writes, .answers, .log, .peers, .maintenance] + MemoryBudget.Use.reservations
 
     private let site: ClusterSite
     /// The large entry that each node had last. The search for one is too slow to repeat after each event.

@@ -103,6 +103,7 @@ final class PipelineLoad: SimulatedLoad {
             clients[number].serverName = server.name
         }
         guard let connection = clients[number].connection else { return }
+        connection.writeOrder?.beginPipeline()
         connection.readTime = random.chance(0.5) ? UInt64(random.below(300)) * SimulatedTime.millisecond : 0
         let kinds = drawKinds()
         let pipeline = SentPipeline(
@@ -148,9 +149,8 @@ final class PipelineLoad: SimulatedLoad {
     private func send(
         _ writes: ArraySlice<SimulatedConnection.Request>, of pipeline: SentPipeline, on connection: SimulatedConnection
     ) {
-        let firstTag = Int(connection.sentCount) - writes.startIndex
         connection.send(Array(writes)) { [weak self, start = writes.startIndex] place, answer in
-            pipeline.note(answer, to: start + place, submittedCount: Int(connection.submittedCount) - firstTag)
+            pipeline.note(answer, to: start + place)
             if pipeline.isAnswered { self?.readBack(pipeline, on: connection) }
         }
     }

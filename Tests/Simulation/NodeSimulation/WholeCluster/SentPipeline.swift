@@ -8,8 +8,6 @@ final class SentPipeline {
         let kind: String
         let hasOwnKey: Bool
         var answer: SimulatedConnection.Answer?
-        /// How many writes of the pipeline the request layer had got when it gave the answer.
-        var submittedCount: Int = 0
 
         /// Why the write was refused, if its answer says that it changed nothing.
         var refusal: String? {
@@ -45,8 +43,8 @@ final class SentPipeline {
 
     func key(_ place: Int) -> [UInt8] { Array("pipe/\(number)/\(place)".utf8) }
 
-    func note(_ answer: SimulatedConnection.Answer, to place: Int, submittedCount: Int) {
-        (writes[place].answer, writes[place].submittedCount) = (answer, submittedCount)
+    func note(_ answer: SimulatedConnection.Answer, to place: Int) {
+        writes[place].answer = answer
         answeredCount += 1
     }
 
@@ -65,9 +63,10 @@ final class SentPipeline {
             }
             guard let refusal = write.refusal else { continue }
             if effects[place] != nil { fail("a refused write changes nothing", "write \(place) got \"\(refusal)\"") }
-            // A write that arrives after the refusal begins a new pipeline, as far as the node can tell.
-            if effects[..<write.submittedCount].dropFirst(place + 1).contains(where: { $0 != nil }) {
-                fail("no write of a pipeline runs behind a refused one", "write \(place) got \"\(refusal)\"")
+            if case .failed(let error) = write.answer, error.isLackOfRoom,
+                effects.dropFirst(place + 1).contains(where: { $0 != nil })
+            {
+                fail("no write of a pipeline runs behind one that found no room", "write \(place) got \"\(refusal)\"")
             }
         }
         let applied = effects.compactMap(\.self)

@@ -2,7 +2,8 @@
 //
 // Calls share a socket, so a client is slowed down by the window of one stream. On a node with little memory that
 // window holds one small message. The first five bytes of a larger message give its length. The stream claims that much
-// from the budget for requests, and gets the window for the rest once the claim is granted. Other calls go on.
+// from the budget, and gets the window for the rest once the claim is granted. Other calls go on. A write of keys claims
+// `intake`, as it would on any protocol, and keeps it until its answer. Other messages claim `requests`.
 //
 // The bytes that a stream holds while it waits count for `.connections`. In `.requests` they could fill the share, and
 // then no claim would ever be granted.
@@ -17,19 +18,19 @@ struct CallInput {
     /// The bytes that the client may still send. The number is negative if the client has sent before it knew the
     /// server's settings.
     private(set) var windowBytes: Int = 0
-    /// The bytes for `.requests` besides the claim, and those for `.connections`, or for `.peers` if it is a peer's.
+    /// The bytes for `.requests` besides a claim on it, and those for `.connections`, or for `.peers` if it is a peer's.
     fileprivate var requestBytes: Int = 0
     fileprivate var otherBytes: Int = 0
     fileprivate var claim: MessageIntake.Claim?
-    /// The write slot of a whole message. It is held until the call ends.
-    fileprivate var slot: WriteSlots.Slot?
+    /// The reservation of a whole write of keys. It is held until the call ends.
+    fileprivate var reservation: MemoryGrant?
     fileprivate var hasDeadlockTimer: Bool = false
     /// For a message that is whole or granted: the bytes that have arrived, and the seconds, since the last progress.
     fileprivate var arrivedBytes: Int = 0
     fileprivate var stalledSeconds: Int = 0
 
     fileprivate var isNegligible: Bool {
-        requestBytes == 0 && otherBytes == 0 && claim == nil && slot == nil
+        requestBytes == 0 && otherBytes == 0 && claim == nil && reservation == nil
             && arrivedBytes <= MemoryBudget.smallBytesMax
     }
 
@@ -41,12 +42,11 @@ struct CallInput {
 
     fileprivate mutating func begin(_ new: MessageIntake.Claim) { (claim, stalledSeconds) = (new, 0) }
 
-    /// The slot of a granted claim stays with the call.
     fileprivate mutating func endClaim() {
-        if let ended = claim.take(), ended.grant != nil { slot = ended.slot }
+        if let ended = claim.take(), ended.use == .intake { reservation = ended.grant }
     }
 
-    fileprivate mutating func releaseSlot() { slot = nil }
+    fileprivate mutating func endReservation() { reservation = nil }
     fileprivate mutating func endDeadlockTimer() { hasDeadlockTimer = false }
     fileprivate mutating func noteProgress() { (arrivedBytes, stalledSeconds) = (0, 0) }
     fileprivate mutating func noteStall() { stalledSeconds += ConnectionControl.tickSeconds }
@@ -73,20 +73,17 @@ final class MessageIntake {
 
     /// The memory for one large message that is arriving.
     fileprivate final class Claim {
-        enum Stage { case needsSlot, needsMemory, asked }
-
         let streamID: Int32
         let message: UInt64
         let bytes: Int
-        var stage: Stage
-        var slot: WriteSlots.Slot?
+        let use: MemoryBudget.Use
+        /// Set once the claim is the first of its connection.
+        var pending: PendingGrant?
         var grant: MemoryGrant?
-        /// Nil also while the grant is on its way to the event loop.
-        var ticket: MemoryBudget.Ticket?
 
         init(for buffer: MessageReader.Buffer, of stream: HTTP2Stream) {
             (streamID, message, bytes) = (stream.id, buffer.messageCount, buffer.announcedBytes)
-            stage = stream.call.route.writesKeys ? .needsSlot : .needsMemory
+            use = stream.call.route.writesKeys ? .intake : .requests
         }
     }
 
@@ -124,7 +121,7 @@ final class MessageIntake {
             count(buffer, of: stream)
             drop(claim)
         }
-        if stream.call.stage == .ended { stream.call.input.releaseSlot() }
+        if stream.call.stage == .ended { stream.call.input.endReservation() }
         if isLarge, stream.call.input.claim == nil, buffer.wholeBytes == 0, stream.call.stage == .reading {
             let claim = Claim(for: buffer, of: stream)
             stream.call.input.begin(claim)
@@ -144,8 +141,9 @@ final class MessageIntake {
     private func count(_ buffer: MessageReader.Buffer, of stream: HTTP2Stream) {
         let isPeer = stream.call.route.isPeer
         let whole = isPeer ? 0 : stream.call.requestBytes(in: buffer)
-        let requests = whole > MemoryBudget.smallBytesMax ? whole : 0
-        let others = whole - requests + (stream.call.input.claim?.grant == nil ? buffer.partialBytes : 0)
+        let (large, claim) = (whole > MemoryBudget.smallBytesMax ? whole : 0, stream.call.input.claim)
+        let requests = large + (claim?.use == .intake && claim?.grant != nil ? claim?.bytes ?? 0 : 0)
+        let others = whole - large + (claim?.grant == nil ? buffer.partialBytes : 0)
         let moreRequests = requests - exchange(&stream.call.input.requestBytes, with: requests)
         let moreOthers = others - exchange(&stream.call.input.otherBytes, with: others)
         if moreRequests != 0 { memory.change(.requests, by: moreRequests) }
@@ -203,43 +201,29 @@ final class MessageIntake {
 
     // MARK: Claims
 
-    /// A connection's unfinished messages take a quarter of the share at most, so one client can't block the others.
+    /// A connection's unfinished messages take a quarter at most, so one client can't block the others.
+    private var arrivingBytesMax: Int { min(shareBytes, MemoryBudget.intakeBytesMax) / 4 }
+
     private func serve() {
-        while let claim = waiting.first, claim.stage != .asked {
-            guard arrivingBytes == 0 || arrivingBytes + claim.bytes <= shareBytes / 4 else { return }
-            let bound = NIOLoopBound((claim, connection), eventLoop: connection.loop)
-            if exchange(&claim.stage, with: .asked) == .needsSlot {
-                let (slot, hasBegun) = connection.gate.input.writeSlots.ask(for: claim.bytes) {
-                    Self.resume(bound) { claim, _ in claim.stage = .needsMemory }
-                }
-                (claim.slot, claim.stage) = (slot, hasBegun ? .needsMemory : .asked)
-            } else if let grant = memory.acquire(claim.bytes, for: .requests) {
-                accept(grant, for: claim)
-            } else {
-                claim.ticket = memory.wait(for: claim.bytes, of: .requests) { grant in
-                    Self.resume(bound) { claim, intake in intake.accept(grant, for: claim) }
+        while let claim = waiting.first {
+            if claim.pending == nil {
+                guard arrivingBytes == 0 || arrivingBytes + claim.bytes <= arrivingBytesMax else { return }
+                let bound = NIOLoopBound(connection, eventLoop: connection.loop)
+                claim.pending = PendingGrant(claim.bytes, of: claim.use, in: memory) {
+                    bound.eventLoop.execute {
+                        bound.value.intake.serve()
+                        bound.value.flush()
+                    }
                 }
             }
+            guard let grant = claim.pending?.grant else { return }
+            accept(grant, for: claim)
         }
     }
 
-    /// Goes on with a claim whose wait is over. Any thread may call it.
-    private static func resume(
-        _ bound: NIOLoopBound<(Claim, GRPCConnection)>, _ body: @escaping @Sendable (Claim, MessageIntake) -> Void
-    ) {
-        bound.eventLoop.execute {
-            let (claim, connection) = bound.value
-            body(claim, connection.intake)
-            connection.intake.serve()
-            connection.flush()
-        }
-    }
-
-    /// The claim may be dropped by now. The grant then returns at once.
     private func accept(_ grant: MemoryGrant, for claim: Claim) {
-        guard waiting.first === claim else { return }
         waiting.removeFirst()
-        (claim.grant, claim.ticket) = (grant, nil)
+        (claim.grant, claim.pending) = (grant, nil)
         arrivingBytes += claim.bytes
         guard let stream = connection.session.streams[claim.streamID] else { return }
         stream.call.input.noteProgress()
@@ -252,15 +236,14 @@ final class MessageIntake {
         } else if let place = waiting.firstIndex(where: { $0 === claim }) {
             waiting.remove(at: place)
         }
-        claim.slot = nil
-        if let ticket = claim.ticket.take() { memory.cancel(ticket) }
+        claim.pending = nil
         serve()
     }
 
     // MARK: Deadlines
 
     private var isAwaited: Bool {
-        !waiting.isEmpty || memory.waitingCount(for: .requests) > 0 || connection.gate.input.writeSlots.hasWaiters
+        !waiting.isEmpty || memory.waitingCount(for: .requests) > 0 || memory.waitingCount(for: .intake) > 0
     }
 
     /// Whether the node holds the client up.

@@ -5,43 +5,9 @@
 //
 // Closing a socket with unread input resets it, which discards answers in transit. So a connection that ends closes
 // only its output, and lets the client close first.
+package import Cluster
 package import NIOCore
 import ServerConfig
-
-/// The protocol handler that a ``ConnectionFlow`` drives. All calls run on the connection's event loop.
-package protocol FlowOwner: AnyObject {
-    /// Starts requests and writes answers, as far as that is possible. It is never re-entered.
-    func advance()
-
-    /// False while requests wait, so that the socket must not be read.
-    var takesInput: Bool { get }
-
-    /// Whether each request that has started is answered, and the answer written.
-    var isAnswered: Bool { get }
-
-    /// The number of the next request, and whether the node waits for the rest of it. Asked now and then.
-    var nextRequest: (number: UInt64, isUnfinished: Bool) { get }
-
-    func flowChanged(to stage: ConnectionFlow.Stage)
-
-    /// The socket has taken these bytes. It may be called inside a write.
-    func didSend(_ bytes: Int)
-
-    /// The handler that gets the connection's bytes. A ``ReadAhead`` may be put in front of it.
-    var parsingHandler: (any ChannelHandler)? { get }
-
-    /// Whether the protocol takes all input after an ``InputOverflow``, to give each request an error.
-    var refusesEachRequest: Bool { get }
-
-    /// Frees what a connection without requests does not need. See ``ConnectionFlow/watchRequests()``.
-    func releaseBuffers()
-}
-
-extension FlowOwner {
-    package var refusesEachRequest: Bool { false }
-
-    package func releaseBuffers() {}
-}
 
 /// The state machine of one connection. It lives on the connection's event loop.
 package final class ConnectionFlow {
@@ -125,6 +91,7 @@ package final class ConnectionFlow {
     private var input: InputShare
     /// Nil until the connection first waits for its client to read.
     private var readAhead: ReadAhead?
+    private var record: ReadingRecord = ReadingRecord()
     private let unsent: UnsentBytes
     /// Answers that are not written yet.
     private let unwritten: UnsentBytes
@@ -145,7 +112,7 @@ package final class ConnectionFlow {
     package init(_ timeouts: Timeouts, gate: ConnectionGate) {
         self.timeouts = timeouts
         self.gate = gate
-        input = InputShare(in: gate.input)
+        input = InputShare(in: gate.memory)
         unsent = UnsentBytes(in: gate.output)
         unwritten = UnsentBytes(in: gate.output)
     }
@@ -164,6 +131,7 @@ package final class ConnectionFlow {
     var awaitsReader: Bool { hasBacklog || isReadWanted && openWrites > 0 }
     /// Whether the next large answer need not wait for memory. Its holders may be waiting for this connection's slot.
     package var mayOverdraw: Bool { readAhead?.hasSlot == true && !hasBacklog && gate.output.isHalfSpent }
+    package var rank: Claimant.Rank { record.rank(unsentBytes: unsent.count) }
     /// Whether only the owner could make ``read()`` wait.
     var readsFreely: Bool { stage == .open && !input.isCounted }
     var refusesEachRequest: Bool { owner?.refusesEachRequest == true }
@@ -260,16 +228,16 @@ extension ConnectionFlow {
 
     private func watchStall() {
         guard stage != .closed else { return }
-        if readAhead == nil { readAhead = ReadAhead(of: self, in: gate.input) }
+        if readAhead == nil { readAhead = ReadAhead(of: self, in: gate.readAhead) }
         readAhead?.watch()
     }
 
-    /// Counts the connection's unanswered requests, whole or not, against the node's ``InputBudget``.
+    /// Counts the connection's unanswered requests, whole or not, against the node's budget.
     /// - Parameters:
     ///   - awaitsAnswer: some of them will end without further input.
     ///   - memoryBytes: what the connection's own buffers take, if that is not `bytes`. The engine counts its writes.
     package func holdInput(bytes: Int, awaitsAnswer: Bool, memoryBytes: Int? = nil) {
-        let isLarge = max(bytes, memoryBytes ?? 0) > InputBudget.uncountedBytesMax
+        let isLarge = max(bytes, memoryBytes ?? 0) > MemoryBudget.smallBytesMax
         guard isLarge || input.isCounted || input.holdsMemory, stage != .closed else { return }
         input.hold(bytes, awaitsAnswer: awaitsAnswer, memoryBytes: memoryBytes)
         if inputCheck == nil, input.isCounted { watchInput() }
@@ -327,6 +295,9 @@ extension ConnectionFlow {
         if discardedBytes > Self.discardedBytesMax, stage != .finishing { cut() }
     }
 
+    /// Call it when a request begins although all earlier ones are answered.
+    package func noteNewRound() { if isFlushed { record.noteNewRound() } }
+
     package func noteInputClosed() {
         isInputClosed = true
         if stage == .lingering { cut() }
@@ -380,6 +351,7 @@ extension ConnectionFlow {
         guard let context else { return promise?.fail(ChannelError.ioOnClosedChannel) ?? () }
         meter?.countSent(data)
         uncountedBytes += bytes
+        record.noteWritten(bytes)
         guard isAwaited || uncountedBytes >= Self.uncountedBytesMax else {
             return context.write(data, promise: promise)
         }
@@ -395,6 +367,7 @@ extension ConnectionFlow {
     /// - Parameter isAwaited: as for a write, if the socket does not take all bytes at once.
     package func send(_ bytes: ByteBuffer, isAwaited: Bool = false) {
         let sent = sendAtOnce(bytes) ?? 0
+        record.noteWritten(sent)
         guard sent < bytes.readableBytes, stage != .closed else { return }
         var rest = bytes
         rest.moveReaderIndex(forwardBy: sent)

@@ -22,7 +22,7 @@ package final class ConnectionGate: Sendable {
     package let isSecured: Bool
     package let memory: MemoryBudget
     package let output: OutputBudget
-    package let input: InputBudget
+    let readAhead: ReadAhead.Pool
 
     private let unauthenticatedStreams = SharedBudget(totalMax: ConnectionLimits.unauthenticatedStreamsMax)
     private let unfinishedBytes = SharedBudget(totalMax: ConnectionLimits.unfinishedBytesMax)
@@ -40,7 +40,7 @@ package final class ConnectionGate: Sendable {
     ) {
         self.memory = memory
         output = OutputBudget(memory: memory)
-        input = InputBudget(memory: memory)
+        readAhead = ReadAhead.Pool(in: memory)
         self.certificates = certificates
         self.isSecured = isSecured && certificates?.mode == .require
         table = Mutex(ConnectionTable(limits: limits))
@@ -126,7 +126,7 @@ package final class ConnectionGate: Sendable {
     }
 
     /// Counts a client's unfinished messages on a secured node, which closes the connection that holds most.
-    /// ``InputBudget``'s count of gRPC's messages can't serve for this. It includes the messages of peers, which must
+    /// The budget's count of gRPC's messages can't serve for this. It includes the messages of peers, which must
     /// not get a client closed, and leaves out those of the JSON gateway, which must not get gRPC's calls refused.
     package func changeUnfinishedBytes(by bytes: Int, of connection: AcceptedConnection) {
         guard limitsMessages(of: connection) else { return }
@@ -163,7 +163,7 @@ package final class ConnectionGate: Sendable {
             text.sample("strata_connections_dropped_total", [("reason", reason.rawValue)], Double(dropped(for: reason)))
         }
         text.family("strata_connections_waiting", .gauge, "Connections whose large requests wait for memory.")
-        text.sample("strata_connections_waiting", [], Double(input.waitingCount))
+        text.sample("strata_connections_waiting", [], Double(memory.waitingCount(for: .intake)))
         certificates?.write(to: &text)
     }
 

@@ -1,5 +1,6 @@
 // Tells a client that reads slowly from one that does not read. The channel alone can't: Linux wakes a writer only when
 // a third of the socket's buffer is free, which may be megabytes.
+import Cluster
 import Glibc
 import NIOCore
 
@@ -25,5 +26,25 @@ struct OutputProgress {
 
     func isBeyond(_ earlier: OutputProgress) -> Bool {
         hasCompletedWrite(since: earlier) || queuedBytes < earlier.queuedBytes
+    }
+}
+
+/// What a connection's past says about whether its client reads. A socket takes megabytes that nobody has read.
+struct ReadingRecord {
+    /// More than the buffers of both ends of a socket hold.
+    private static let bufferedBytesMax: Int = 8 << 20
+
+    private var writtenBytes: Int = 0
+    /// The answers after which the client has sent another request.
+    private var answeredBytes: Int = 0
+
+    mutating func noteWritten(_ bytes: Int) { writtenBytes &+= bytes }
+    mutating func noteNewRound() { answeredBytes = writtenBytes }
+
+    func rank(unsentBytes: Int) -> Claimant.Rank {
+        if answeredBytes > LargeReads.briefBytesMax || writtenBytes - unsentBytes > Self.bufferedBytesMax {
+            return .reading
+        }
+        return answeredBytes > 0 ? .responsive : .unknown
     }
 }

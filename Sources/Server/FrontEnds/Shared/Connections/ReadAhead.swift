@@ -6,6 +6,7 @@
 // oldest first. One client has the ``Slot``, until the protocol has taken all its input that was kept.
 //
 // It must never refuse a client that reads while it sends, and never pass on input behind input that it has dropped.
+import Cluster
 import NIOCore
 import Synchronization
 
@@ -41,6 +42,33 @@ final class ReadAhead: ChannelDuplexHandler {
     /// Lets the loop serve its other sockets between two chunks.
     private static let feedPause: TimeAmount = .microseconds(20)
 
+    /// What the handlers of a node share. Any thread may use it.
+    final class Pool: Sendable {
+        let memory: MemoryBudget
+        /// Grows while the connection with the slot is served.
+        let progress: Atomic<UInt64> = Atomic(0)
+        private let bytes: Atomic<Int> = Atomic(0)
+
+        init(in memory: MemoryBudget) { self.memory = memory }
+
+        /// Counts chunks. They are not in `intake`, because only their own client can make them leave.
+        func changeBytes(by more: Int) {
+            bytes.add(more, ordering: .relaxed)
+            memory.change(.requests, by: more)
+        }
+
+        /// Whether a handler without the slot may keep more input. Clients that do not read share a quarter of the
+        /// memory for requests, so that they delay nobody else.
+        var hasCapacity: Bool {
+            bytes.load(ordering: .relaxed) < memory.limitBytes(of: .requests) / 4
+                && memory.availableBytes(for: .requests) > 0
+        }
+
+        /// The input that the handler with the slot may keep. It is constant, so a pipeline that fits alone also fits
+        /// beside others.
+        var slotBytesMax: Int { memory.ceilingBytes(of: .requests) / 2 }
+    }
+
     /// The client's observed behaviour, since the last moment at which no input was kept.
     private enum Client {
         case unknown
@@ -56,12 +84,12 @@ final class ReadAhead: ChannelDuplexHandler {
 
     private enum Slot {
         case none
-        /// `progress` is the last value seen of ``InputBudget/aheadProgress``, and `since` is when it was new.
-        case awaited(WriteSlots.Slot, progress: UInt64, since: NIODeadline)
-        case held(WriteSlots.Slot)
+        /// `progress` is the last value seen of ``Pool/progress``, and `since` is when it was new.
+        case awaited(PendingGrant, progress: UInt64, since: NIODeadline)
+        case held(PendingGrant)
     }
 
-    private let budget: InputBudget
+    private let pool: Pool
     /// Nil once the connection is closed, which breaks the cycle.
     private var flow: ConnectionFlow?
     private var context: ChannelHandlerContext?
@@ -72,8 +100,6 @@ final class ReadAhead: ChannelDuplexHandler {
     private var isEndKept: Bool = false
     private var client: Client = .unknown
     private var slot: Slot = .none
-    /// Tells the present wait from one that was given up.
-    private var waitCount: Int = 0
     /// When the client last filled a chunk, or was kept from sending.
     private var lastWrite: NIODeadline = .distantPast
     /// For how long the client has read nothing.
@@ -82,7 +108,7 @@ final class ReadAhead: ChannelDuplexHandler {
     private var isAsked: Bool = false
     private var isFeedDue: Bool = false
 
-    init(of flow: ConnectionFlow, in budget: InputBudget) { (self.flow, self.budget) = (flow, budget) }
+    init(of flow: ConnectionFlow, in pool: Pool) { (self.flow, self.pool) = (flow, pool) }
 
     var hasSlot: Bool { if case .held = slot { true } else { false } }
 
@@ -101,7 +127,7 @@ final class ReadAhead: ChannelDuplexHandler {
     func handlerRemoved(context: ChannelHandlerContext) { self.context = nil }
 
     private func dropChunks() {
-        budget.changeAheadBytes(by: -chunks.count * Self.chunkBytes)
+        pool.changeBytes(by: -chunks.count * Self.chunkBytes)
         (chunks, slot) = (CircularBuffer(initialCapacity: 1), .none)
     }
 
@@ -139,23 +165,22 @@ final class ReadAhead: ChannelDuplexHandler {
 
     /// The first chunk always fits, so that a client which has stopped sending is not refused.
     private var hasCapacity: Bool {
-        chunks.count <= 1 || (hasSlot ? chunks.count * Self.chunkBytes < budget.aheadBytesMax : budget.admitsReadAhead)
+        chunks.count <= 1 || (hasSlot ? chunks.count * Self.chunkBytes < pool.slotBytesMax : pool.hasCapacity)
     }
 
     private func askForSlot(on loop: any EventLoop) {
-        waitCount += 1
         let handler = NIOLoopBound(self, eventLoop: loop)
-        let (place, hasBegun) = budget.aheadSlots.ask(for: 1) { [waitCount] in
-            handler.eventLoop.execute { handler.value.acquireSlot(after: waitCount) }
+        let place = PendingGrant(1, of: .readAhead, in: pool.memory) {
+            handler.eventLoop.execute { handler.value.acquireSlot() }
         }
-        slot = .awaited(place, progress: budget.aheadProgress.load(ordering: .relaxed), since: loop.now)
-        if hasBegun { acquireSlot(after: waitCount) }
+        slot = .awaited(place, progress: pool.progress.load(ordering: .relaxed), since: loop.now)
+        acquireSlot()
     }
 
-    private func acquireSlot(after wait: Int) {
-        guard wait == waitCount, case .awaited(let place, _, _) = slot, let context else { return }
+    private func acquireSlot() {
+        guard case .awaited(let place, _, _) = slot, place.grant != nil, let context else { return }
         (slot, lastWrite) = (.held(place), context.eventLoop.now)
-        budget.aheadProgress.wrappingAdd(1, ordering: .relaxed)
+        pool.progress.wrappingAdd(1, ordering: .relaxed)
         readOn(context)
     }
 
@@ -163,10 +188,12 @@ final class ReadAhead: ChannelDuplexHandler {
     private func isOverdue(now: NIODeadline) -> Bool {
         switch slot {
         case .none: return false
-        case .held: return stall >= Self.stallTimeMax && (!hasCapacity || !isWriting && budget.aheadSlots.hasWaiters)
+        case .held:
+            let isWanted = pool.memory.waitingCount(for: .readAhead) > 0
+            return stall >= Self.stallTimeMax && (!hasCapacity || !isWriting && isWanted)
         case .awaited(let place, let seen, let since):
             guard !hasCapacity else { return false }
-            let progress = budget.aheadProgress.load(ordering: .relaxed)
+            let progress = pool.progress.load(ordering: .relaxed)
             if progress != seen { slot = .awaited(place, progress: progress, since: now) }
             lastWrite = now
             return stall >= Self.waitTimeMax || progress == seen && now - since >= Self.standstillTimeMax
@@ -196,7 +223,7 @@ final class ReadAhead: ChannelDuplexHandler {
         while bytes.readableBytes > 0 {
             if chunks.last?.writableBytes ?? 0 == 0 {
                 chunks.append(ByteBufferAllocator().buffer(capacity: Self.chunkBytes))
-                budget.changeAheadBytes(by: Self.chunkBytes)
+                pool.changeBytes(by: Self.chunkBytes)
                 lastWrite = context.eventLoop.now
             }
             var chunk = chunks.removeLast()
@@ -236,9 +263,9 @@ final class ReadAhead: ChannelDuplexHandler {
     private func feed() {
         isFeedDue = false
         guard let context, let chunk = chunks.popFirst() else { return }
-        budget.changeAheadBytes(by: -Self.chunkBytes)
+        pool.changeBytes(by: -Self.chunkBytes)
         if client == .blocked { client = .reading }
-        if hasSlot { budget.aheadProgress.wrappingAdd(1, ordering: .relaxed) }
+        if hasSlot { pool.progress.wrappingAdd(1, ordering: .relaxed) }
         if chunks.isEmpty { (client, chunks, slot) = (.unknown, CircularBuffer(initialCapacity: 1), .none) }
         context.fireChannelRead(wrapInboundOut(chunk))
         completeRead(context)

@@ -83,7 +83,7 @@ extension ByteBuffer {
     package var unsentBytes: Int { writerIndex > 64 << 10 ? capacity : readableBytes }
 
     /// Frees a large request that has been read. The first bytes of the next would keep it alive, unknown to the
-    /// ``InputBudget``.
+    /// memory budget.
     package mutating func dropReadStorage() {
         guard readerIndex > 128 << 10, readableBytes < readerIndex / 4 else { return }
         self = ByteBuffer(bytes: readableBytesView)

@@ -258,7 +258,7 @@ final class ConfirmedReads {
 
     /// Passes on what was read if the caller may still read it: the read may have waited.
     private func release(_ value: UnsafeRawBufferPointer?, to read: OpenRequest, key: UnsafeRawBufferPointer) {
-        if let bytes = value?.count, bytes > LargeReads.smallBytesMax, !admits(bytes, for: read) {
+        if let bytes = value?.count, bytes > MemoryBudget.smallBytesMax, !admits(bytes, for: read) {
             return large.enqueue(read, key: key, bytes: bytes, for: self)
         }
         guard read.isCheckedAgain else { return open.answer(read, with: .value(value)) }

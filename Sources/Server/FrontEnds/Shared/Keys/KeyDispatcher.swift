@@ -37,19 +37,18 @@ package final class KeyDispatcher {
     /// The sum of the writers' times of arrival, whose mean goes to the metrics. An integer would overflow.
     private var arrivalSum: Double = 0
     private var chains: WriteChains
-    private let places: AnswerPlaces
-    private lazy var large: LargeWrites = LargeWrites(open, places: places) { [weak self] in self?.resume($0) }
+    private var lane: LoopLane = LoopLane()
+    private lazy var large: LargeWrites = LargeWrites(open) { [weak self] in self?.resume($0) }
     /// The reads of this pass, by their consistency. Nearly always they all have the same.
     private var readers: [(consistency: ReadConsistency, batch: RequestBatch)] = []
     private var isHandOverDue = false
     private var traffic: PassTraffic
 
     init(
-        on loop: any EventLoop, timer: WriteStageMetrics?, output: OutputBudget, places: AnswerPlaces,
-        maySync: Bool, now: @escaping @Sendable () -> UInt64, store: @escaping RequestLayer.Store
+        on loop: any EventLoop, timer: WriteStageMetrics?, output: OutputBudget, maySync: Bool,
+        now: @escaping @Sendable () -> UInt64, store: @escaping RequestLayer.Store
     ) {
         traffic = PassTraffic(maySync: maySync)
-        self.places = places
         self.loop = loop
         self.timer = timer
         findStore = store
@@ -100,7 +99,7 @@ package final class KeyDispatcher {
         // A put that must wait outlives the socket's buffer, so it is copied.
         if mustWaitForUsers(request.caller) { return submitOwned(put.owned, request) }
         // A plain put is never deferred, so it needs a chain only behind a write that may be.
-        if put.isConditional || !chains.isIdle && request.client.writeOrder?.isBusy == true {
+        if put.isConditional || request.sender.writeOrder?.isClear == false {
             return submitInChain(put, request)
         }
         guard let write = open.begin(consume request, isWrite: true) else { return }
@@ -116,9 +115,9 @@ package final class KeyDispatcher {
 
     /// Submits a put that an entry may defer.
     private func submitInChain(_ put: BorrowedPut, _ request: KeyTicket) {
-        let order = request.client.writeOrder
+        let order = request.sender.writeOrder
         // A conditional put that is too large is refused with the message of a transaction.
-        if order?.mustWait == true || put.isConditional && !put.isWithinLimits {
+        if order?.mustWait == true || order?.isRefusing == true || put.isConditional && !put.isWithinLimits {
             return submitOwned(put.owned, request)
         }
         guard var write = open.begin(request, isWrite: true) else { return }
@@ -166,7 +165,7 @@ package final class KeyDispatcher {
         var (place, sent) = (0, 0)
         let count = store.withValuesAtOnce(of: allowed) { value in
             let bytes = value?.count ?? 0
-            guard bytes <= LargeReads.smallBytesMax || reads?.large.admits(bytes) == true,
+            guard bytes <= MemoryBudget.smallBytesMax || reads?.large.admits(bytes) == true,
                 !caller.isChecked || caller.isConfirmed && caller.mayRead(allowed[place]), accept(value)
             else { return false }
             (place, sent) = (place + 1, sent + bytes)
@@ -199,7 +198,7 @@ package final class KeyDispatcher {
                 operation = .keyspace(request.allowingParts, session: session, consistency: consistency)
             }
         }
-        let order = opened.request.client.writeOrder
+        let order = opened.request.sender.writeOrder
         if let order, order.mustWait { return order.enqueue(WriteOrder.Waiter(write: .new(operation), open: opened)) }
         addToPass(.new(operation), opened, in: order, reads.store)
     }
@@ -257,6 +256,10 @@ package final class KeyDispatcher {
 
     private func addWriter(_ write: consuming OpenRequest) {
         if !exchange(&hasWriters, with: true) { scheduleHandOver() }
+        if !pass.isOrdered, write.request.sender.writeOrder != nil {
+            pass.noteOrdered()
+            lane.beginPass()
+        }
         traffic.noteWrite(of: write.request.sender.clientID)
         arrivalSum += Double(write.request.begun)
         pass.batch.append(consume write)
@@ -281,6 +284,10 @@ package final class KeyDispatcher {
         _ pending: PendingWrite, _ write: consuming OpenRequest, in order: WriteOrder?,
         _ store: any KeyValueBatchService
     ) -> Bool {
+        if order?.isRefusing == true {
+            open.answer(write, with: .failed(.noRoom(.behindRefusal)))
+            return true
+        }
         guard large.admits(pending) || write.request.client.mayOverdraw else {
             hold(WriteOrder.Waiter(write: pending, open: write), in: order)
             return false
@@ -305,7 +312,7 @@ package final class KeyDispatcher {
     private func hold(_ waiter: WriteOrder.Waiter, in order: WriteOrder?) {
         if let order {
             guard !order.isBusy else { return order.putBack(waiter) }
-            chains.hold(order)
+            order.hold()
         }
         large.enqueue((waiter, order))
     }
@@ -313,7 +320,7 @@ package final class KeyDispatcher {
     /// Goes on with a write that has waited for memory, and with those behind it.
     private func resume(_ held: LargeWrites.Waiter) {
         guard let store = reads?.store else { return assertionFailure("a write waits only once the node runs") }
-        if let order = held.order { chains.end(in: order, isApplied: false) }
+        if let order = held.order { order.end(isApplied: false) }
         if resume(held.write, in: held.order, store), let order = held.order { resumeWaiters(of: order, store) }
     }
 
@@ -324,8 +331,7 @@ package final class KeyDispatcher {
     /// Returns false if the write waits again.
     private func resume(_ waiter: WriteOrder.Waiter, in order: WriteOrder?, _ store: any KeyValueBatchService) -> Bool {
         guard waiter.open.deadline > open.now() else {
-            // The write was not applied, so its client may try again, as after a read.
-            open.answer(waiter.open, with: .failed(PendingRequests.Kind.read.timeout))
+            open.answer(waiter.open, with: .failed(.noRoom(.waitedTooLong)))
             return true
         }
         return addToPass(waiter.write, waiter.open, in: order, store)
@@ -354,7 +360,7 @@ package final class KeyDispatcher {
             }
         }
         guard let order = sent.order else { return }
-        chains.end(in: order, isApplied: isApplied)
+        order.end(isApplied: isApplied)
         if !order.isBusy { resumeWaiters(of: order, store) }
     }
 
@@ -392,6 +398,9 @@ package final class KeyDispatcher {
                 open.mailbox.deliver {
                     reads.store.finishShortWrite(maySync: traffic.maySync) { propose(to: reads.store) }
                 }
+            } else if pass.isOrdered, lane.isBroken {
+                // The pass is refused at once. Its answers must come before the next one begins, or the lane never ends.
+                open.mailbox.deliver { propose(to: reads.store) }
             } else {
                 propose(to: reads.store)
             }
@@ -413,7 +422,10 @@ package final class KeyDispatcher {
         let ended = exchange(&pass, with: spare ?? WritePass(of: open))
         var runs = writes.drain()
         let arrival = UInt64(exchange(&arrivalSum, with: 0) / Double(max(1, ended.batch.count)))
-        for place in runs.indices { runs[place].arrival = arrival }
+        for place in runs.indices {
+            runs[place].arrival = arrival
+            if ended.isOrdered { lane.place(&runs[place]) }
+        }
         ended.close(runs, largeBatch: large.endPass(), for: self)
         store.propose(runs) { run, result in ended.post(result, ofRun: run) }
     }
@@ -441,7 +453,11 @@ package final class KeyDispatcher {
         timer.record(.answer, of: .keys, nanoseconds: timer.now() - answer.applied, writes: run.requests.count)
     }
 
-    func reuse(_ pass: WritePass) { if sparePasses.count < Self.sparePassesMax { sparePasses.append(pass) } }
+    /// Takes back a pass whose runs are all answered.
+    func reuse(_ pass: WritePass, wasOrdered: Bool) {
+        if wasOrdered { lane.endPass() }
+        if sparePasses.count < Self.sparePassesMax { sparePasses.append(pass) }
+    }
 }
 
 extension OpenRequest {

@@ -43,6 +43,9 @@ package protocol KeyClient: AnyObject {
     /// Whether the next large answer need not wait for memory. True for at most one client of a node at a time.
     var mayOverdraw: Bool { get }
 
+    /// What is known about whether the client reads its answers.
+    var rank: Claimant.Rank { get }
+
     /// Nil if the writes that the client has in flight together may apply in any order.
     var writeOrder: WriteOrder? { get }
 
@@ -56,6 +59,7 @@ package protocol KeyClient: AnyObject {
 
 extension KeyClient {
     package var mayOverdraw: Bool { false }
+    package var rank: Claimant.Rank { .responsive }
     package var writeOrder: WriteOrder? { nil }
     package var readOrder: ReadOrder? { nil }
     package func firstUnanswered(from tag: UInt64) -> UInt64 { tag }
@@ -65,6 +69,7 @@ extension KeyClient {
 package final class KeySender {
     let client: any KeyClient
     let clientID: ObjectIdentifier
+    let writeOrder: WriteOrder?
     package let caller: Caller
     /// The client's own ID for the request; see ``FailedRequests``.
     package var id: String?
@@ -73,7 +78,7 @@ package final class KeySender {
 
     package init(_ client: any KeyClient, caller: Caller) {
         self.client = client
-        clientID = ObjectIdentifier(client)
+        (clientID, writeOrder) = (ObjectIdentifier(client), client.writeOrder)
         self.caller = caller
     }
 }

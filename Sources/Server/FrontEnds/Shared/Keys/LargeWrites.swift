@@ -1,84 +1,26 @@
 // Slows writes that return values, on a node that is short of memory. Their answers are made when their entry is
 // applied, and can't wait then. So they wait before they are proposed, and go to the log in batches (``Batch``):
 //
-//   one of the node's places - memory for answers as large as the last ones - one pass - the engine's answers
+//   the reservation `results` - memory for answers as large as the last ones - one pass - the engine's answers
 //
 // An entry bounds its answers, and defers the other writes, which then wait here again.
 import Base
 import Cluster
 import KeyValue
 import NIOCore
-import Synchronization
-
-/// While a node is short of memory, each batch of writes that return values needs one of these places before it is
-/// proposed. A write that gets none before its deadline is refused as unavailable. All event loops share the places,
-/// and the size of the last answers.
-final class AnswerPlaces: Sendable {
-    /// One place. It is held for as long as this object lives.
-    final class Place: Sendable {
-        fileprivate let places: AnswerPlaces
-
-        fileprivate init(of places: AnswerPlaces) { self.places = places }
-
-        deinit { places.passOn() }
-    }
-
-    private struct State {
-        var freeCount: Int
-        /// At most one for each event loop.
-        var waiting: [@Sendable (Place) -> Void] = []
-        var expectedBytes: Int = 0
-    }
-
-    private let state: Mutex<State>
-
-    /// A place stands for the largest answer, encoded and decoded.
-    init(in memory: MemoryBudget) {
-        state = Mutex(State(freeCount: max(1, memory.ceilingBytes(of: .answers) / (2 * KeyspaceLimits.answerBytesMax))))
-    }
-
-    /// The size to expect of an answer. It halves with each batch that has only smaller answers.
-    var expectedBytes: Int { state.withLock { $0.expectedBytes } }
-
-    fileprivate func note(largestBytes: Int) {
-        state.withLock { $0.expectedBytes = max(largestBytes, $0.expectedBytes / 2) }
-    }
-
-    /// - Parameter granted: runs inside this call, or on the thread that gives a place back.
-    fileprivate func wait(_ granted: @escaping @Sendable (Place) -> Void) {
-        let isFree = state.withLock { state in
-            guard state.freeCount > 0 else {
-                state.waiting.append(granted)
-                return false
-            }
-            state.freeCount -= 1
-            return true
-        }
-        if isFree { granted(Place(of: self)) }
-    }
-
-    private func passOn() {
-        let next: (@Sendable (Place) -> Void)? = state.withLock { state in
-            guard state.waiting.isEmpty else { return state.waiting.removeFirst() }
-            state.freeCount += 1
-            return nil
-        }
-        next?(Place(of: self))
-    }
-}
 
 /// The writes of one event loop that wait for a batch, oldest first. They count as open requests.
 final class LargeWrites {
-    /// The place and the memory that the writes of one pass hold until the engine has answered them.
+    /// The reservation and the memory that the writes of one pass hold until the engine has answered them.
     final class Batch {
-        private var held: (place: AnswerPlaces.Place, grant: MemoryGrant)?
+        private var held: (reservation: MemoryGrant, grant: MemoryGrant, writes: LargeWrites)?
         fileprivate var writesLeft: Int
         fileprivate var requestBytesLeft: Int = LargeWrites.batchRequestBytesMax
         private var answeredRuns: Int = 0
         private var largestBytes: Int = 0
 
-        fileprivate init(_ place: AnswerPlaces.Place, _ grant: MemoryGrant, writes: Int) {
-            (held, writesLeft) = ((place, grant), writes)
+        fileprivate init(of writes: LargeWrites, _ reservation: MemoryGrant, _ grant: MemoryGrant, count: Int) {
+            (held, writesLeft) = ((reservation, grant, writes), count)
         }
 
         fileprivate var hasCapacity: Bool { writesLeft > 0 && requestBytesLeft > 0 }
@@ -89,7 +31,7 @@ final class LargeWrites {
                 largestBytes = answers.reduce(largestBytes) { max($0, $1.bytes.count) }
             }
             answeredRuns += 1
-            if answeredRuns == count { held.take()?.place.places.note(largestBytes: largestBytes) }
+            if answeredRuns == count { held.take()?.writes.note(largestBytes: largestBytes) }
         }
     }
 
@@ -103,20 +45,21 @@ final class LargeWrites {
 
     private let open: OpenRequests
     private let memory: MemoryBudget
-    private let places: AnswerPlaces
     private let isSmallNode: Bool
     /// Gets each waiter once: when a batch admits it, or when its deadline has passed.
     private let resume: (Waiter) -> Void
     private var waiting: CircularBuffer<Waiter> = CircularBuffer()
     /// The batch of this pass.
     private var batch: Batch?
-    /// Whether the loop waits for a place, or for memory. In the second case it may have a ticket.
+    /// The size to expect of an answer. It halves with each batch that has only smaller answers.
+    private var expectedBytes: Int = 0
+    /// Whether the loop waits for the reservation, or for memory. In the second case it may have a ticket.
     private var isAsking: Bool = false
     private var ticket: MemoryBudget.Ticket?
     private var isSweepDue: Bool = false
 
-    init(_ open: OpenRequests, places: AnswerPlaces, resume: @escaping (Waiter) -> Void) {
-        (self.open, memory, self.places, self.resume) = (open, open.output.memory, places, resume)
+    init(_ open: OpenRequests, resume: @escaping (Waiter) -> Void) {
+        (self.open, memory, self.resume) = (open, open.output.memory, resume)
         isSmallNode = open.output.memory.ceilingBytes(of: .answers) < OutputBudget.defaultBytesMax
     }
 
@@ -147,21 +90,26 @@ final class LargeWrites {
     private func ask() {
         guard !isAsking, batch == nil, !waiting.isEmpty else { return }
         isAsking = true
-        places.wait(open.mailbox.callback { [self] (place: AnswerPlaces.Place) in askForMemory(with: place) })
+        // The largest answer, encoded and decoded.
+        let granted = open.mailbox.callback { [self] (reservation: MemoryGrant) in askForMemory(with: reservation) }
+        memory.wait(for: 2 * KeyspaceLimits.answerBytesMax, of: .results, granted: granted)
     }
 
-    private func askForMemory(with place: AnswerPlaces.Place) {
+    private func askForMemory(with reservation: MemoryGrant) {
         guard !waiting.isEmpty else { return isAsking = false }
-        let expected = places.expectedBytes
-        guard expected > MemoryBudget.smallBytesMax else {
-            return begin(Batch(place, MemoryGrant(for: .answers, in: memory), writes: Self.batchWritesMax))
+        guard expectedBytes > MemoryBudget.smallBytesMax else {
+            return begin(
+                Batch(of: self, reservation, MemoryGrant(for: .answers, in: memory), count: Self.batchWritesMax))
         }
-        let writes = max(1, min(waiting.count, Self.batchAnswerBytesMax / expected))
+        let count = max(1, min(waiting.count, Self.batchAnswerBytesMax / expectedBytes))
         let granted = open.mailbox.callback { [self] (grant: MemoryGrant) in
-            begin(Batch(place, grant, writes: writes))
+            if RequestMutant.isOn(.keptGrant) { memory.change(.answers, by: grant.bytes) }
+            begin(Batch(of: self, reservation, grant, count: count))
         }
-        ticket = memory.wait(for: writes * expected, of: .answers, granted: granted)
+        ticket = memory.wait(for: count * expectedBytes, of: .answers, granted: granted)
     }
+
+    private func note(largestBytes: Int) { expectedBytes = max(largestBytes, expectedBytes / 2) }
 
     private func begin(_ new: Batch) {
         (batch, isAsking, ticket) = (new, false, nil)
@@ -201,7 +149,7 @@ extension PendingWrite {
     var mayWaitForMemory: Bool {
         switch self {
         case .new(.keyspace(.transaction(let transaction), _, _)):
-            // Other writes wait for the end of a reservation, and may hold all places meanwhile.
+            // Other writes wait for the end of a reservation, and may hold all of `results` meanwhile.
             transaction.reservation == nil && transaction.returnsValues
         case .new: false
         case .deferred(_, _, let mayWaitForMemory): mayWaitForMemory

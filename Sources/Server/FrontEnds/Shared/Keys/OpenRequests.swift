@@ -169,7 +169,7 @@ final class OpenRequests {
         let open = OpenRequest(request: request, isWrite: isWrite, deadline: deadline, extras: extras)
         count += 1
         guard count > Self.requestsMax else { return open }
-        answer(open, with: .failed(.unavailable("\(Self.requestsMax) requests are in flight already; try again")))
+        answer(open, with: .failed(.noRoom(.tooManyRequests)))
         return nil
     }
 
@@ -180,6 +180,7 @@ final class OpenRequests {
         case .number, .value: break
         case .keyspace(let answer): if case .refused = answer.outcome { outcome = .rejected }
         case .failed(let error, _):
+            if open.isWrite { request.sender.writeOrder?.note(error) }
             outcome = request.metrics?.outcome(of: error) ?? RequestOutcome(error)
             answer = .failed(
                 error, id: request.metrics?.nameFailure(outcome, why: "\(error)", given: request.sender.id))
@@ -191,7 +192,7 @@ final class OpenRequests {
         if open.isWrite, let change = open.keyspace { request.caller.record(change, answer) }
         let sent = request.client.accept(answer, to: request.tag)
         if isDelivering {
-            if sent > LargeReads.smallBytesMax {
+            if sent > MemoryBudget.smallBytesMax {
                 answeredBytes += sent
                 output.change(by: sent)
             }

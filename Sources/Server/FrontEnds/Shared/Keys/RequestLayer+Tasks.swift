@@ -18,7 +18,7 @@ extension RequestLayer {
         return try await withCheckedThrowingContinuation { continuation in
             loop.execute { [self] in
                 let task = WaitingTask { answer in
-                    if let hold, case let bytes = answer.memoryBytes, bytes > LargeReads.smallBytesMax { hold(bytes) }
+                    if let hold, case let bytes = answer.memoryBytes, bytes > MemoryBudget.smallBytesMax { hold(bytes) }
                     continuation.resume(with: Result { try read(answer) })
                 }
                 let ticket = KeyTicket(from: task, tag: 0, caller: caller, counting: .paid, receivedBytes: 0)

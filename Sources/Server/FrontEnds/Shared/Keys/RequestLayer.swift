@@ -21,11 +21,9 @@ package final class RequestLayer: Sendable {
         syncingLoops: (any EventLoopGroup)? = nil, now: @escaping @Sendable () -> UInt64 = MonotonicClock.now,
         store: @escaping Store
     ) {
-        let places = AnswerPlaces(in: output.memory)
         dispatchers = LoopLocal { loop in
             let maySync = syncingLoops?.makeIterator().contains { $0 === loop } ?? false
-            return KeyDispatcher(
-                on: loop, timer: timer, output: output, places: places, maySync: maySync, now: now, store: store)
+            return KeyDispatcher(on: loop, timer: timer, output: output, maySync: maySync, now: now, store: store)
         }
     }
 

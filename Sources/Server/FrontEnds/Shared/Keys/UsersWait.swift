@@ -30,8 +30,7 @@ final class UsersWait {
     /// - Parameter count: the bytes that `proceed` holds.
     func enqueue(_ request: OpenRequest, bytes count: Int, proceed: @escaping () -> Void) {
         guard hasCapacity(for: count) else {
-            let why = "too many requests wait until this node has confirmed the permissions; try again"
-            return open.answer(request, with: .failed(.unavailable(why)))
+            return open.answer(request, with: .failed(.noRoom(.tooManyUnconfirmed)))
         }
         bytes += count
         later.append(Waiter(open: request, bytes: count, proceed: proceed))

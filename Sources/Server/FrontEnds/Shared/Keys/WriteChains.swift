@@ -43,8 +43,6 @@ struct WriteChains {
         let chain: ChainID?
     }
 
-    /// The number of connections that have such writes in flight.
-    private var busyOrders: Int = 0
     /// Loops and nodes begin at different slots, so that their chains rarely share one.
     private var slot: UInt8
     /// The newest break that an answer has reported. A new chain names it, so that older breaks don't stop the chain.
@@ -52,9 +50,6 @@ struct WriteChains {
 
     /// - Parameter seed: differs between loops and nodes.
     init(seed: UInt64) { slot = UInt8(truncatingIfNeeded: SeededRandom.mix(seed)) }
-
-    /// While this holds, a plain put need not check its connection's order.
-    var isIdle: Bool { busyOrders == 0 }
 
     /// Places a write behind those that its connection has in flight, or begins a chain if it may be deferred.
     mutating func place(_ kind: Kind, in order: WriteOrder?) -> Placement {
@@ -65,28 +60,14 @@ struct WriteChains {
     }
 
     /// Notes that a write has joined the pass. Returns nil if no entry can defer it.
-    mutating func add(_ write: Placement, in order: WriteOrder?, mayWaitForMemory: Bool = false) -> DeferrableWrite? {
+    func add(_ write: Placement, in order: WriteOrder?, mayWaitForMemory: Bool = false) -> DeferrableWrite? {
         let isBehind = order?.isBusy == true
         guard isBehind || write.kind != .plain else { return nil }
-        if order != nil, !isBehind { busyOrders += 1 }
         let number = order?.begin(in: write.chain, isPlain: write.kind == .plain) ?? 0
         return DeferrableWrite(order: order, number: number, kind: write.kind, mayWaitForMemory: mayWaitForMemory)
     }
 
-    /// Makes a connection's later writes wait behind one that is not proposed yet, until ``end(in:isApplied:)``.
-    mutating func hold(_ order: WriteOrder) {
-        busyOrders += 1
-        _ = order.begin(in: nil, isPlain: false)
-    }
-
     mutating func noteBreak(_ number: UInt64) { knownBreak = max(knownBreak, number) }
-
-    /// Notes that the store has answered a write of this connection.
-    mutating func end(in order: WriteOrder, isApplied: Bool) {
-        assert(busyOrders > 0, "a connection with a write in flight is counted")
-        order.end(isApplied: isApplied)
-        if !order.isBusy { busyOrders -= 1 }
-    }
 }
 
 /// A write that is admitted, but not in the log.

@@ -1,5 +1,7 @@
 // Keeps one connection's writes in order although an entry may defer some. While such a write is in flight, later ones
 // join its chain or wait here. None may be proposed in another chain before the last of the old one is answered.
+// Once a write is refused for lack of room, so is the rest of its pipeline; see ``LoopLane`` for those in flight.
+package import Cluster
 import KeyValue
 import NIOCore
 
@@ -30,11 +32,22 @@ package final class WriteOrder {
     /// When a write was last applied while others waited, on the monotonic clock.
     private var lastProgress: UInt64 = 0
     private var hasProgressed: Bool = false
+    /// Whether further writes are refused, because one has found no room.
+    package private(set) var isRefusing: Bool = false
 
     /// Creates the order of a new connection.
     package init() {}
 
+    /// Notes that a write of the connection has failed.
+    package func note(_ failure: RequestError) { isRefusing = isRefusing || failure.isLackOfRoom }
+
+    /// Call it when the client has had all answers of its last pipeline, and begins another.
+    package func beginPipeline() { isRefusing = false }
+
     var isBusy: Bool { inFlight > 0 }
+
+    /// Whether a plain put needs nothing of it.
+    var isClear: Bool { inFlight == 0 && !isRefusing }
 
     /// Whether a new write must be enqueued.
     var mustWait: Bool { isBusy && !(takesMore && waiting.isEmpty) }
@@ -61,6 +74,9 @@ package final class WriteOrder {
         plainWrites = isPlain ? plainWrites + 1 : 0
         return sentCount
     }
+
+    /// Makes later writes wait behind one that is not proposed yet, until ``end(isApplied:)``.
+    func hold() { _ = begin(in: nil, isPlain: false) }
 
     /// Keeps a write that was deferred. Call it before ``end(isApplied:)``.
     func takeBack(_ waiter: Waiter, number: UInt64) { deferred.append((number, waiter)) }

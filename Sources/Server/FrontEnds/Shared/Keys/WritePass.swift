@@ -31,6 +31,8 @@ final class WritePass: @unchecked Sendable {
     let batch: RequestBatch
     /// The writes that an entry may defer.
     private(set) var deferrable: [DeferrableWrite] = []
+    /// Whether it holds a write of a pipeline.
+    private(set) var isOrdered: Bool = false
     private var runs: [Run] = []
     /// Empty unless a write may be deferred.
     private var proposed: [WriteRun] = []
@@ -44,6 +46,8 @@ final class WritePass: @unchecked Sendable {
     init(of open: OpenRequests) {
         (batch, mailbox, memory) = (RequestBatch(of: open), open.mailbox, open.output.memory)
     }
+
+    func noteOrdered() { isOrdered = true }
 
     func keep(_ write: DeferrableWrite) { deferrable.append(write) }
 
@@ -83,6 +87,6 @@ final class WritePass: @unchecked Sendable {
             proposed = []
         }
         (largeBatch, self.dispatcher) = (nil, nil)
-        dispatcher.reuse(self)
+        dispatcher.reuse(self, wasOrdered: exchange(&isOrdered, with: false))
     }
 }

@@ -7,7 +7,7 @@ import Testing
 
 @testable import FrontEndKit
 
-@Suite(.shared) struct InputBudgetTests {
+@Suite(.shared) struct InputShareTests {
     private final class Sleepers: Sendable {
         let ids = Mutex<Set<Int>>([])
     }
@@ -15,7 +15,8 @@ import Testing
     @Test(arguments: [100_000, 1_000_000, 17_000_000], [UInt64(1), 2])
     func everyRequestEndsWithinTheBound(sizeMax: Int, seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
-        let (budget, sleepers, chunk) = (InputBudget(memory: MemoryBudget(totalBytes: 32 << 20)), Sleepers(), 32 << 10)
+        let (budget, sleepers, chunk) = (MemoryBudget(totalBytes: 32 << 20), Sleepers(), 32 << 10)
+        var shares = (0..<50).map { _ in InputShare(in: budget) }
         let sizes = (0..<50).map { _ in Int.random(in: sizeMax / 2...sizeMax, using: &random) }
         var (held, open, peak) = (sizes.map { _ in 0 }, Array(sizes.indices), 0)
         while !open.isEmpty {
@@ -28,21 +29,21 @@ import Testing
             } else if held[id] == 0 {
                 held[id] = chunk
             } else {
-                let verdict = budget.ask(for: UInt64(id), awaitsAnswer: false) {
+                let verdict = shares[id].ask {
                     sleepers.ids.withLock { _ = $0.remove(id) }
                 }
                 try #require(verdict != .close)
                 if verdict == .read { held[id] += chunk } else { sleepers.ids.withLock { _ = $0.insert(id) } }
             }
-            budget.hold(held[id], for: UInt64(id))
-            peak = max(peak, budget.reservedBytes)
+            shares[id].hold(held[id], awaitsAnswer: false)
+            peak = max(peak, budget.usedBytes(of: .intake))
         }
-        #expect(peak <= budget.bytesMax / 2 + sizes.count * chunk + sizeMax)
-        #expect(budget.reservedBytes == 0 && budget.waitingCount == 0)
+        #expect(peak <= budget.ceilingBytes(of: .requests) / 2 + sizes.count * chunk + sizeMax)
+        #expect(budget.usedBytes(of: .intake) == 0 && budget.waitingCount(for: .intake) == 0)
     }
 
     @Test func aLongWaitForAnAnswerReleasesTheQuota() {
-        let budget = InputBudget(memory: MemoryBudget(totalBytes: 800_000))
+        let budget = MemoryBudget(totalBytes: 800_000)
         var (first, second) = (InputShare(in: budget), InputShare(in: budget))
         first.hold(60_000, awaitsAnswer: false)
         second.hold(60_000, awaitsAnswer: false)
@@ -54,7 +55,7 @@ import Testing
     }
 
     @Test func onlyAClientThatIsInTheWayIsBlamed() {
-        let budget = InputBudget(memory: MemoryBudget(totalBytes: 800_000))
+        let budget = MemoryBudget(totalBytes: 800_000)
         var shares = (0..<3).map { _ in InputShare(in: budget) }
         for place in shares.indices { shares[place].hold(20_000, awaitsAnswer: false) }
         let verdicts = [shares[0].ask {}, shares[1].ask {}]
@@ -65,8 +66,7 @@ import Testing
 
     @Test func turnsShrinkWhileOtherUsesBorrow() {
         let memory = MemoryBudget(totalBytes: 800_000)
-        let budget = InputBudget(memory: memory)
-        var (first, second) = (InputShare(in: budget), InputShare(in: budget))
+        var (first, second) = (InputShare(in: memory), InputShare(in: memory))
         first.hold(20_000, awaitsAnswer: true, memoryBytes: 32_768)
         second.hold(20_000, awaitsAnswer: true)
         #expect(memory.usedBytes(of: .requests) == 52_768)
