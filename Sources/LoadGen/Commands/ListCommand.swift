@@ -32,15 +32,7 @@ struct ListCommand: ParsableCommand, DirectCommand {
         return .success
     }
 
-    struct Row {
-        var name: String
-        var text: String
-
-        init(_ name: String, _ text: String) {
-            self.name = name
-            self.text = text
-        }
-    }
+    typealias Row = (name: String, text: String)
 
     static func rows(_ topic: Topic) -> [Row] {
         switch topic {

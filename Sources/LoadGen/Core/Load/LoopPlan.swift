@@ -62,11 +62,6 @@ package struct LoopPlan: Sendable {
 package struct Acknowledgement: Hashable, Sendable {
     package var due: UInt64
     package var completed: UInt64
-
-    package init(due: UInt64, completed: UInt64) {
-        self.due = due
-        self.completed = completed
-    }
 }
 
 /// The state that a loop shares with the thread that injects faults. It keeps 16 bytes for each success, so it suits

@@ -22,13 +22,6 @@ public struct AcknowledgementTimeline: Sendable {
         /// long.
         public var isCensored: Bool
 
-        /// Creates a gap between two times of the monotonic clock.
-        public init(start: UInt64, end: UInt64, isCensored: Bool) {
-            self.start = start
-            self.end = end
-            self.isCensored = isCensored
-        }
-
         /// The length of the gap.
         public var seconds: Double { MonotonicClock.seconds(from: start, to: end) }
     }

@@ -9,12 +9,6 @@ public struct LatencySummary: Codable, Hashable, Sendable {
         public var quantile: Double
         /// The latency at this quantile.
         public var seconds: Double
-
-        /// Pairs a quantile with its latency.
-        public init(quantile: Double, seconds: Double) {
-            self.quantile = quantile
-            self.seconds = seconds
-        }
     }
 
     /// A cumulative histogram bucket.
@@ -23,12 +17,6 @@ public struct LatencySummary: Codable, Hashable, Sendable {
         public var seconds: Double
         /// Values at or below the bound.
         public var count: UInt64
-
-        /// Creates a bucket with the upper bound `seconds`.
-        public init(seconds: Double, count: UInt64) {
-            self.seconds = seconds
-            self.count = count
-        }
     }
 
     /// The number of latencies.

@@ -13,14 +13,6 @@ public struct Estimate: Codable, Hashable, Sendable {
     /// requested level.
     public var confidence: Double
 
-    /// Creates an estimate from computed values.
-    public init(value: Double, low: Double, high: Double, confidence: Double) {
-        self.value = value
-        self.low = low
-        self.high = high
-        self.confidence = confidence
-    }
-
     /// Applies a non-decreasing function, such as `exp`, to the value and both ends.
     public func map(_ transform: (Double) -> Double) -> Estimate {
         Estimate(value: transform(value), low: transform(low), high: transform(high), confidence: confidence)

@@ -48,9 +48,9 @@ public enum IndexPage {
         for name in names where name != "failover.rate" {
             let isGap = name == "failover.gap_max"
             let figure = TrendFigure(
-                isGap ? "longest time without an answer in a failover" : "\(name.dropLast(5)), operations/s",
-                isGap ? .duration : .count,
-                entries.map { entry in
+                label: isGap ? "longest time without an answer in a failover" : "\(name.dropLast(5)), operations/s",
+                unit: isGap ? .duration : .count,
+                dots: entries.map { entry in
                     entry.value(name).map { value in
                         TrendFigure.Dot(
                             configuration: entry.configuration, value: value,

@@ -110,44 +110,34 @@ public struct FailoverResult: Codable, Hashable, Sendable {
 /// The result of reading back the acknowledged writes that a run tracked.
 public struct VerificationResult: Codable, Hashable, Sendable {
     /// The number of keys checked.
-    public var keysChecked: UInt64
+    public var keysChecked: UInt64 = 0
     /// The number of acknowledged keys that are absent or hold an older value.
-    public var keysLost: UInt64
+    public var keysLost: UInt64 = 0
     /// The number of keys that hold bytes which nobody wrote, or the value of a refused write.
-    public var keysCorrupt: UInt64
+    public var keysCorrupt: UInt64 = 0
     /// The number of records checked.
-    public var recordsChecked: UInt64
+    public var recordsChecked: UInt64 = 0
     /// The number of acknowledged records that are missing.
-    public var recordsLost: UInt64
+    public var recordsLost: UInt64 = 0
     /// The number of records in batches that are altered, at a wrong offset, or stored although they were refused.
-    public var recordsCorrupt: UInt64
+    public var recordsCorrupt: UInt64 = 0
     /// Records of one batch that appear twice.
-    public var recordsDuplicated: UInt64
+    public var recordsDuplicated: UInt64 = 0
     /// Writes without a known outcome that turned out to be there; neither good nor bad.
-    public var unknownFound: UInt64
+    public var unknownFound: UInt64 = 0
     /// True when every node was stopped and started between the writing and the reading.
     public var afterRestart: Bool
     /// The duration of the verification.
-    public var seconds: Double
+    public var seconds: Double = 0
     /// The first few findings, for people.
-    public var examples: [String]
+    public var examples: [String] = []
 
     /// The maximum number of examples kept.
     public static let examplesMax = 10
 
     /// Creates a result with all counts at zero.
     public init(afterRestart: Bool) {
-        keysChecked = 0
-        keysLost = 0
-        keysCorrupt = 0
-        recordsChecked = 0
-        recordsLost = 0
-        recordsCorrupt = 0
-        recordsDuplicated = 0
-        unknownFound = 0
         self.afterRestart = afterRestart
-        seconds = 0
-        examples = []
     }
 
     /// The total of lost keys and records.

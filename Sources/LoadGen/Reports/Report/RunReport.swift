@@ -17,7 +17,7 @@ public struct RunReport: Codable, Hashable, Sendable {
     }
 
     /// The name of this report's schema.
-    public var schema: String
+    public var schema: String = RunReport.schemaName
     /// The identifier of the run; see ``RunID``.
     public var run: String
     /// The suite that ran, such as `search`.
@@ -25,7 +25,7 @@ public struct RunReport: Codable, Hashable, Sendable {
     /// The name that the user gave the run, if any.
     public var name: String?
     /// How the run ended.
-    public var state: State
+    public var state: State = .complete
     /// What went wrong, when `state` is `failed`. An aborted run may have an explanation here too.
     public var failure: String?
     /// The command line, starting with the program. Credentials are hidden.
@@ -33,7 +33,7 @@ public struct RunReport: Codable, Hashable, Sendable {
     /// The start time in ISO 8601, UTC.
     public var started: String
     /// The duration of the whole run.
-    public var seconds: Double
+    public var seconds: Double = 0
     /// The random seed of the run.
     public var seed: UInt64
     /// The number of nodes in the cluster.
@@ -53,11 +53,11 @@ public struct RunReport: Codable, Hashable, Sendable {
     /// Timer, loopback and memcpy; nil when LoadGen did not start the servers, and in runs of older versions.
     public var machineFloors: MachineFloors?
     /// The checks that decide whether the run is valid, and its warnings.
-    public var checks: [Check]
+    public var checks: [Check] = []
     /// The checks that apply to this run's figures, but that it had no means for; nil if there are none.
     package var unchecked: [SkippedCheck]?
     /// The result of each scenario.
-    public var scenarios: [ScenarioResult]
+    public var scenarios: [ScenarioResult] = []
     /// The failover trials, if any ran.
     public var failover: FailoverResult?
     /// The faults and the final state of a chaos run.
@@ -78,20 +78,15 @@ public struct RunReport: Codable, Hashable, Sendable {
         run: String, suite: String, name: String?, command: [String], started: WallTime, seed: UInt64, nodes: Int,
         identity: RunIdentity, environment: RunEnvironment
     ) {
-        schema = RunReport.schemaName
         self.run = run
         self.suite = suite
         self.name = name
-        state = .complete
         self.command = Secrets.hidden(in: command)
         self.started = started.iso8601
-        seconds = 0
         self.seed = seed
         self.nodes = nodes
         self.identity = identity
         self.environment = environment
-        checks = []
-        scenarios = []
     }
 
     /// False when a check that voids a run failed, or the run did not end by itself. Some of its figures may

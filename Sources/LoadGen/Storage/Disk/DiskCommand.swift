@@ -36,10 +36,6 @@ package struct DiskSample: Codable, Sendable {
     /// The backend that really ran.
     package var backend: String
     package var operationsPerSecond: Double
-
-    package init(backend: String, operationsPerSecond: Double) {
-        (self.backend, self.operationsPerSecond) = (backend, operationsPerSecond)
-    }
 }
 
 package struct DiskCommand: ParsableCommand, DirectCommand {

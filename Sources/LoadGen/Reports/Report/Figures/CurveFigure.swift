@@ -2,23 +2,18 @@
 // or the knee. Rates that were not sustained have hollow dots, so that nobody mistakes them for a result.
 
 /// The result of a search or a sweep.
-public struct CurveFigure: Sendable {
+struct CurveFigure: Sendable {
     private static let left = 52.0
     private static let right = 430.0
     private static let top = 18.0
     private static let bottom = 190.0
 
-    private let curve: RateCurve
-    private let isSearch: Bool
-
-    /// Creates the figure. If `isSearch` is true, it marks only a confirmed rate, never the knee.
-    public init(_ curve: RateCurve, isSearch: Bool) {
-        self.curve = curve
-        self.isSearch = isSearch
-    }
+    let curve: RateCurve
+    /// If true, the figure marks only a confirmed rate, never the knee.
+    let isSearch: Bool
 
     /// The rendered figure.
-    public var drawing: Drawing {
+    var drawing: Drawing {
         var drawing = Drawing(width: 480, height: 224, label: "latency against throughput of \(curve.workload)")
         let points = curve.points.sorted { $0.offeredPerSecond < $1.offeredPerSecond }
         let times = points.flatMap { [$0.response.value(at: 0.5) ?? $0.response.minimum, $0.response.maximum] }

@@ -1,18 +1,13 @@
 // What the client and each node used during the whole run: processors above, memory below, one line a process.
 
-/// Resources by process over time.
-public struct ProcessFigure: Sendable {
+/// Resources by process over time, for up to six processes of a run.
+struct ProcessFigure: Sendable {
     private static let width = 480.0
     private static let left = 52.0
     private static let right = 420.0
     private static let processesMax = 6
 
-    private let series: RunSeries
-
-    /// Creates the figure for up to six processes of a run.
-    public init(_ series: RunSeries) {
-        self.series = series
-    }
+    let series: RunSeries
 
     /// Inserts nil where the process was not running, which leaves a gap in the curve.
     private static func unbroken(_ points: [ProcessSeries.Point]) -> [ProcessSeries.Point?] {
@@ -27,7 +22,7 @@ public struct ProcessFigure: Sendable {
     }
 
     /// The rendered figure.
-    public var drawing: Drawing {
+    var drawing: Drawing {
         var drawing = Drawing(
             width: Self.width, height: 258, label: "processor time and memory of each process over time")
         let processes = series.processes.prefix(Self.processesMax)

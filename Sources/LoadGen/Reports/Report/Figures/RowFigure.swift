@@ -1,73 +1,51 @@
 // Rows that share one axis: the latencies of all scenarios, the trials of a failover. A row has a name, bars and dots.
 
-/// A figure of named rows over one horizontal axis.
-public struct RowFigure: Sendable {
+/// A figure of named rows over one horizontal axis, which covers the positive, finite values of all rows.
+struct RowFigure: Sendable {
     /// A named row of bars and dots.
-    public struct Row: Sendable {
+    struct Row: Sendable {
         /// A horizontal bar between two values.
-        public struct Bar: Sendable {
+        struct Bar: Sendable {
             /// The bar's CSS classes.
-            public var style: String
+            var style: String
             /// The value at which the bar starts.
-            public var from: Double
+            var from: Double
             /// The value at which the bar ends.
-            public var to: Double
+            var to: Double
             /// The bar's tooltip.
-            public var title: String
-
-            /// Creates a bar.
-            public init(_ style: String, from: Double, to: Double, title: String) {
-                self.style = style
-                self.from = from
-                self.to = to
-                self.title = title
-            }
+            var title: String
         }
 
         /// A dot at one value.
-        public struct Dot: Sendable {
+        struct Dot: Sendable {
             /// The dot's CSS classes.
-            public var style: String
+            var style: String
             /// The dot's value on the axis.
-            public var at: Double
+            var at: Double
             /// The dot's tooltip.
-            public var title: String
-
-            /// Creates a dot.
-            public init(_ style: String, at: Double, title: String) {
-                self.style = style
-                self.at = at
-                self.title = title
-            }
+            var title: String
         }
 
         /// The label to the left of the row.
-        public var name: String
+        var name: String
         /// The bars, in drawing order.
-        public var bars: [Bar] = []
+        var bars: [Bar] = []
         /// The dots, drawn over the bars.
-        public var dots: [Dot] = []
-
-        /// Creates a row.
-        public init(_ name: String, bars: [Bar] = [], dots: [Dot] = []) {
-            self.name = name
-            self.bars = bars
-            self.dots = dots
-        }
+        var dots: [Dot] = []
 
         fileprivate var values: [Double] { bars.flatMap { [$0.from, $0.to] } + dots.map(\.at) }
     }
 
     /// The description for screen readers.
-    public var label: String
+    var label: String
     /// Whether the axis is linear or logarithmic.
-    public var kind: Scale.Kind
+    var kind: Scale.Kind
     /// The format of the tick labels.
-    public var unit: Scale.Unit
+    var unit: Scale.Unit
     /// What the styles mean, in the order of the legend.
-    public var legend: [(style: String, name: String)]
+    var legend: [(style: String, name: String)]
     /// The rows, from top to bottom.
-    public var rows: [Row]
+    var rows: [Row]
 
     private static let width = 480.0
     private static let right = 456.0
@@ -77,19 +55,8 @@ public struct RowFigure: Sendable {
     private static let top = 24.0
     private static let labelWidth = 44.0
 
-    /// Creates a figure whose axis covers the positive, finite values of all rows.
-    public init(
-        _ label: String, _ kind: Scale.Kind, _ unit: Scale.Unit, legend: [(style: String, name: String)], rows: [Row]
-    ) {
-        self.label = label
-        self.kind = kind
-        self.unit = unit
-        self.legend = legend
-        self.rows = rows
-    }
-
     /// The rendered figure.
-    public var drawing: Drawing {
+    var drawing: Drawing {
         let isNamed = rows.count <= Self.namedRowsMax
         let rowHeight = isNamed ? Self.rowHeight : Self.rowHeight * Double(Self.namedRowsMax) / Double(rows.count)
         let bottom = Self.top + rowHeight * Double(rows.count)

@@ -27,16 +27,16 @@ public enum RunFigures {
             let dots = marks.compactMap { mark in
                 latency.value(at: mark.quantile).map { seconds in
                     RowFigure.Row.Dot(
-                        mark.style, at: seconds, title: "\(mark.name) \(NumberText.milliseconds(seconds)) ms")
+                        style: mark.style, at: seconds, title: "\(mark.name) \(NumberText.milliseconds(seconds)) ms")
                 }
             }
             guard let first = dots.first, let last = dots.last else { return nil }
-            let line = RowFigure.Row.Bar("heat h2 thin", from: first.at, to: last.at, title: result.title)
-            return RowFigure.Row(result.scenario, bars: [line], dots: dots)
+            let line = RowFigure.Row.Bar(style: "heat h2 thin", from: first.at, to: last.at, title: result.title)
+            return RowFigure.Row(name: result.scenario, bars: [line], dots: dots)
         }
         guard !rows.isEmpty else { return nil }
         let figure = RowFigure(
-            "latency percentiles of each scenario", .logarithmic, .duration,
+            label: "latency percentiles of each scenario", kind: .logarithmic, unit: .duration,
             legend: marks.map { ($0.style, $0.name) }, rows: rows)
         return RunFigure(
             name: "latencies", title: "Latencies", drawing: figure.drawing,
@@ -49,7 +49,7 @@ public enum RunFigures {
         guard let curve = report.curve, !curve.points.isEmpty else { return nil }
         return RunFigure(
             name: "curve", title: "Latency against throughput",
-            drawing: CurveFigure(curve, isSearch: report.isSearch).drawing,
+            drawing: CurveFigure(curve: curve, isSearch: report.isSearch).drawing,
             caption:
                 "\(curve.workload) under \(curve.objective): response times at each offered rate. "
                 + "A hollow dot marks a rate that was not sustained.")
@@ -88,21 +88,21 @@ public enum RunFigures {
                 for phase in phases {
                     let style = styles.first { $0.0 == phase.name }?.1 ?? "unclear"
                     let title = "\(phase.name) \(NumberText.milliseconds(phase.seconds)) ms"
-                    bars.append(RowFigure.Row.Bar(style, from: from, to: from + phase.seconds, title: title))
+                    bars.append(RowFigure.Row.Bar(style: style, from: from, to: from + phase.seconds, title: title))
                     from += phase.seconds
                 }
             } else {
                 let title = "no answer for \(NumberText.milliseconds(end)) ms\(trial.censored ? " or more" : "")"
-                bars = [RowFigure.Row.Bar(isSplit ? "unclear" : "c2", from: 0, to: end, title: title)]
+                bars = [RowFigure.Row.Bar(style: isSplit ? "unclear" : "c2", from: 0, to: end, title: title)]
             }
-            return RowFigure.Row(name, bars: bars)
+            return RowFigure.Row(name: name, bars: bars)
         }
         let names = Set(shown.flatMap { $0.phases ?? [] }.map(\.name))
         var legend =
             isSplit ? styles.filter { names.contains($0.0) }.map { ($0.1, $0.0) } : [("c2", "no write answered")]
         if isSplit, shown.contains(where: { $0.phases == nil }) { legend.append(("unclear", "not split")) }
         let figure = RowFigure(
-            "time without an answer in each trial", .linear, .duration, legend: legend, rows: rows)
+            label: "time without an answer in each trial", kind: .linear, unit: .duration, legend: legend, rows: rows)
         var caption =
             "\(NumberText.counted(failover.trials.count, "trial")) (\(failover.fault) of the "
             + "leader), the fastest first. Each bar runs from the "
@@ -145,7 +145,7 @@ public enum RunFigures {
     public static func processes(_ report: RunReport) -> RunFigure? {
         guard let series = report.series, !series.processes.isEmpty else { return nil }
         return RunFigure(
-            name: "processes", title: "Processors and memory", drawing: ProcessFigure(series).drawing,
+            name: "processes", title: "Processors and memory", drawing: ProcessFigure(series: series).drawing,
             caption: "What each process used during the whole run. Clients and servers share the machine's "
                 + "\(report.environment.processors) processors unless the cluster runs elsewhere.")
     }

@@ -2,51 +2,36 @@
 // spaced, as weeks without a run would squeeze the rest together.
 
 /// How a measure changed from run to run.
-public struct TrendFigure: Sendable {
+struct TrendFigure: Sendable {
     private static let left = 52.0
     private static let right = 470.0
     private static let configurationsMax = 6
 
     /// The value of one run.
-    public struct Dot: Sendable {
+    struct Dot: Sendable {
         /// Runs of one configuration share a line.
-        public var configuration: String
+        var configuration: String
         /// The measured value.
-        public var value: Double
+        var value: Double
         /// The dot's tooltip.
-        public var title: String
+        var title: String
         /// Whether the run is the first at a new level. Its dot then has a ring.
-        public var isChange: Bool
-
-        /// Creates the dot of one run.
-        public init(configuration: String, value: Double, title: String, isChange: Bool = false) {
-            self.configuration = configuration
-            self.value = value
-            self.title = title
-            self.isChange = isChange
-        }
+        var isChange: Bool
     }
 
-    private let label: String
-    private let unit: Scale.Unit
-    /// One dot for each run; nil if the run lacks the measure.
-    private let dots: [Dot?]
-
-    /// Creates a figure from one dot per run, oldest first. Nil stands for a run without the measure.
-    public init(_ label: String, _ unit: Scale.Unit, _ dots: [Dot?]) {
-        self.label = label
-        self.unit = unit
-        self.dots = dots
-    }
+    let label: String
+    let unit: Scale.Unit
+    /// One dot for each run, oldest first; nil if the run lacks the measure.
+    let dots: [Dot?]
 
     /// The configurations that have a line of their own, the most frequent first.
-    public var configurations: [String] {
+    var configurations: [String] {
         let counts = Dictionary(grouping: dots.compactMap(\.self), by: \.configuration).mapValues(\.count)
         return counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Self.configurationsMax).map(\.key)
     }
 
     /// The rendered figure.
-    public var drawing: Drawing {
+    var drawing: Drawing {
         var drawing = Drawing(width: 480, height: 130, label: label)
         let scale = Scale.fromZero(to: dots.compactMap { $0?.value }.max() ?? 1, from: 116, to: 20)
         let across = Scale(
