@@ -81,6 +81,24 @@ public struct Drawing: Hashable, Sendable {
         content += "text-anchor=\"\(anchor.rawValue)\">\(Page.escaped(text))</text>"
     }
 
+    /// Draws a vertical axis: a rule from `left` to `right` at about `count` ticks, with a label to its left.
+    mutating func rules(_ scale: Scale, count: Int, left: Double, right: Double, label: (Double) -> String) {
+        for tick in scale.ticks(count) {
+            let place = scale.place(tick)
+            line("rule", (left, place), (right, place))
+            text("", label(tick), (left - 5, place + 4), .end)
+        }
+    }
+
+    /// Draws a horizontal axis: a mark below `bottom` at about `count` ticks, with a label under it.
+    mutating func marks(_ scale: Scale, count: Int, bottom: Double, label: (Double) -> String) {
+        for tick in scale.ticks(count) {
+            let place = scale.place(tick)
+            line("axis", (place, bottom), (place, bottom + 3))
+            text("", label(tick), (place, bottom + 15), .middle)
+        }
+    }
+
     private mutating func path(_ style: String, _ steps: String) {
         content += "<path class=\"\(style)\" d=\"\(steps)\"/>"
     }

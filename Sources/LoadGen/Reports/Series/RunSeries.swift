@@ -218,7 +218,7 @@ public struct ProcessSeries: Codable, Hashable, Sendable {
 
 extension Array {
     /// Merges neighbours in pairs. An odd last element stays as it is.
-    fileprivate func halved(_ join: (Element, Element) -> Element) -> [Element] {
+    func halved(_ join: (Element, Element) -> Element) -> [Element] {
         stride(from: 0, to: count, by: 2).map { $0 + 1 < count ? join(self[$0], self[$0 + 1]) : self[$0] }
     }
 }

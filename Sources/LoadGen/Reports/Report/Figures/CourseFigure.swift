@@ -20,11 +20,7 @@ struct CourseFigure {
         var drawing = Drawing(width: 480, height: 286, label: "offered rate, reached rate and latency over time")
         rates(&drawing)
         latencies(&drawing)
-        for tick in time.ticks(6) {
-            let place = time.place(tick)
-            drawing.line("axis", (place, Self.bottom), (place, Self.bottom + 3))
-            drawing.text("", Scale.label(tick, .seconds) + (tick == 0 ? " s" : ""), (place, Self.bottom + 15), .middle)
-        }
+        drawing.marks(time, count: 6, bottom: Self.bottom) { Scale.label($0, .seconds) + ($0 == 0 ? " s" : "") }
         return drawing
     }
 
@@ -74,11 +70,7 @@ struct CourseFigure {
                 "fault", (time.place(recovery.atSeconds), scale.from), (time.place(until), scale.to),
                 title: recovery.text)
         }
-        for tick in scale.ticks(4) {
-            let place = scale.place(tick)
-            drawing.line("rule", (Self.left, place), (Self.right, place))
-            drawing.text("", Scale.label(tick, unit), (Self.left - 5, place + 4), .end)
-        }
+        drawing.rules(scale, count: 4, left: Self.left, right: Self.right) { Scale.label($0, unit) }
         drawing.text("strong", title, (Self.left, scale.to - 8))
         var end = Self.right
         for entry in legend.reversed() {

@@ -22,15 +22,9 @@ struct CurveFigure: Sendable {
             to: points.map(\.offeredPerSecond).max() ?? 1, from: Self.left, to: Self.right)
         let up = Scale(
             .logarithmic, (times.min() ?? 1e-3) / 1.2...(times.max() ?? 1) * 1.2, from: Self.bottom, to: Self.top)
-        for tick in up.ticks(6) {
-            drawing.line("rule", (Self.left, up.place(tick)), (Self.right, up.place(tick)))
-            drawing.text("", Scale.label(tick, .duration), (Self.left - 5, up.place(tick) + 4), .end)
-        }
+        drawing.rules(up, count: 6, left: Self.left, right: Self.right) { Scale.label($0, .duration) }
         drawing.text("strong", "response time", (Self.left, Self.top - 6))
-        for tick in across.ticks(6) {
-            drawing.line("axis", (across.place(tick), Self.bottom), (across.place(tick), Self.bottom + 3))
-            drawing.text("", Scale.label(tick, .count), (across.place(tick), Self.bottom + 15), .middle)
-        }
+        drawing.marks(across, count: 6, bottom: Self.bottom) { Scale.label($0, .count) }
         drawing.text("strong", "offered operations/s", (Self.right, Self.bottom + 30), .end)
         answer(across, &drawing)
         let lines: [(name: String, style: String, value: (LatencySummary) -> Double?)] = [

@@ -24,14 +24,8 @@ struct GapFigure {
         let end = time.place((timeline.gapFromSeconds + gapSeconds) * 1000)
         drawing.rectangle("fault", (begin, Self.top), (end, Self.bottom))
         drawing.text("strong", "writes acknowledged so far", (Self.left, 12))
-        for tick in count.ticks(4) {
-            drawing.line("rule", (Self.left, count.place(tick)), (Self.right, count.place(tick)))
-            drawing.text("", Scale.label(tick, .count), (Self.left - 5, count.place(tick) + 4), .end)
-        }
-        for tick in time.ticks(8) {
-            drawing.line("axis", (time.place(tick), Self.bottom), (time.place(tick), Self.bottom + 3))
-            drawing.text("", Scale.label(tick, .seconds), (time.place(tick), Self.bottom + 15), .middle)
-        }
+        drawing.rules(count, count: 4, left: Self.left, right: Self.right) { Scale.label($0, .count) }
+        drawing.marks(time, count: 8, bottom: Self.bottom) { Scale.label($0, .seconds) }
         drawing.text("", "milliseconds since the \(fault)", ((Self.left + Self.right) / 2, Self.bottom + 30), .middle)
         drawing.line("axis", (time.place(0), Self.top), (time.place(0), Self.bottom))
         let label = "no answer for \(NumberText.milliseconds(gapSeconds)) ms"

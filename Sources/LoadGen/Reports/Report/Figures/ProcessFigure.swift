@@ -40,10 +40,7 @@ struct ProcessFigure: Sendable {
                     "fault", (time.place(fault.fromSeconds), scale.from), (time.place(fault.untilSeconds), scale.to),
                     title: fault.fault)
             }
-            for tick in scale.ticks(4) {
-                drawing.line("rule", (Self.left, scale.place(tick)), (Self.right, scale.place(tick)))
-                drawing.text("", Scale.label(tick, .count), (Self.left - 5, scale.place(tick) + 4), .end)
-            }
+            drawing.rules(scale, count: 4, left: Self.left, right: Self.right) { Scale.label($0, .count) }
             drawing.text("strong", panel.title, (Self.left, panel.top - 6))
             var ends: [(place: Double, style: String, name: String)] = []
             for (index, process) in processes.enumerated() {

@@ -41,9 +41,7 @@ public struct ScenarioFigure: Sendable {
         self.series = series
         var points = series.points
         while points.count > Self.columnsMax {
-            points = stride(from: 0, to: points.count, by: 2).map { index in
-                index + 1 < points.count ? points[index].joined(with: points[index + 1]) : points[index]
-            }
+            points = points.halved { $0.joined(with: $1) }
         }
         self.points = points
         latencies = points.map(\.latencies)
@@ -76,17 +74,12 @@ public struct ScenarioFigure: Sendable {
             let bounds = Double(latency.lowerBound) / 1.15...Double(latency.upperBound) * 1.15
             let scale = Scale(.logarithmic, bounds, from: 232, to: 116)
             bands(time, scale, &drawing)
-            axis(scale, scale.ticks(5).map { ($0, Scale.label($0 / 1e9, .duration)) }, "latency", &drawing)
+            axis(scale, ticks: 5, "latency", &drawing) { Scale.label($0 / 1e9, .duration) }
             heat(time, scale, &drawing)
             percentiles(time, scale, &drawing)
         }
         let bottom = range.latency == nil ? 96.0 : 232
-        for tick in time.ticks(6) {
-            let place = time.place(tick)
-            drawing.line("axis", (place, bottom), (place, bottom + 3))
-            let unit = tick == 0 ? " s" : ""
-            drawing.text("", Scale.label(tick, .seconds) + unit, (place, bottom + 15), .middle)
-        }
+        drawing.marks(time, count: 6, bottom: bottom) { Scale.label($0, .seconds) + ($0 == 0 ? " s" : "") }
         return drawing
     }
 
@@ -99,7 +92,7 @@ public struct ScenarioFigure: Sendable {
     }
 
     private func throughput(_ time: Scale, _ rate: Scale, _ drawing: inout Drawing) {
-        axis(rate, rate.ticks(3).map { ($0, Scale.label($0, .count)) }, "operations/s", &drawing)
+        axis(rate, ticks: 3, "operations/s", &drawing) { Scale.label($0, .count) }
         // The line has steps, because a rate is the mean of its whole interval.
         let steps = points.flatMap { point in
             [point.fromSeconds, point.untilSeconds].map { moment in
@@ -116,14 +109,9 @@ public struct ScenarioFigure: Sendable {
         }
     }
 
-    private func axis(
-        _ scale: Scale, _ ticks: [(value: Double, label: String)], _ title: String, _ drawing: inout Drawing
-    ) {
-        for tick in ticks {
-            let place = scale.place(tick.value)
-            drawing.line("rule", (Self.left, place), (Self.right, place))
-            drawing.text("", tick.label, (Self.left - 5, place + 4), .end)
-        }
+    private func axis(_ scale: Scale, ticks: Int, _ title: String, _ drawing: inout Drawing, label: (Double) -> String)
+    {
+        drawing.rules(scale, count: ticks, left: Self.left, right: Self.right, label: label)
         drawing.text("strong", title, (Self.left, scale.to - 6))
     }
 

@@ -36,10 +36,7 @@ struct TrendFigure: Sendable {
         let scale = Scale.fromZero(to: dots.compactMap { $0?.value }.max() ?? 1, from: 116, to: 20)
         let across = Scale(
             .linear, 0...Double(max(dots.count - 1, 1)), from: Self.left + 6, to: Self.right - 6)
-        for tick in scale.ticks(4) {
-            drawing.line("rule", (Self.left, scale.place(tick)), (Self.right, scale.place(tick)))
-            drawing.text("", Scale.label(tick, unit), (Self.left - 5, scale.place(tick) + 4), .end)
-        }
+        drawing.rules(scale, count: 4, left: Self.left, right: Self.right) { Scale.label($0, unit) }
         drawing.text("strong", label, (Self.left, 12))
         for (index, configuration) in configurations.enumerated() {
             let places = dots.enumerated().compactMap { place, dot -> (dot: Dot, at: Drawing.Point)? in
