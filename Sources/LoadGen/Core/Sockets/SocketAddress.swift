@@ -91,30 +91,26 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     /// Opens a non-blocking TCP socket and begins to connect it, with Nagle's delay off.
     /// - Returns: the descriptor, or -1 with errno set when the peer refuses at once or no socket can be had.
     package func beginConnect() -> Int32 {
-        let socket = Glibc.socket(
-            family, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard socket >= 0 else { return -1 }
-        var one: Int32 = 1
-        setsockopt(socket, Int32(IPPROTO_TCP), TCP_NODELAY, &one, socklen_t(MemoryLayout<Int32>.size))
-        let result = Self.call(with: address) { connect(socket, $0, $1) }
-        if result != 0, errno != EINPROGRESS {
-            let code = errno
-            close(socket)
-            errno = code
-            return -1
+        openSocket(level: Int32(IPPROTO_TCP), option: TCP_NODELAY) { socket in
+            Self.call(with: address) { connect(socket, $0, $1) } == 0 || errno == EINPROGRESS
         }
-        return socket
     }
 
     /// A non-blocking listener here, or -1 with errno set.
     package func listen() -> Int32 {
+        openSocket(level: SOL_SOCKET, option: SO_REUSEADDR) { socket in
+            Self.call(with: address) { bind(socket, $0, $1) } == 0 && Glibc.listen(socket, 128) == 0
+        }
+    }
+
+    /// Opens a non-blocking TCP socket with one option on. If `start` fails, closes it and keeps errno.
+    private func openSocket(level: Int32, option: Int32, start: (Int32) -> Bool) -> Int32 {
         let socket = Glibc.socket(
             family, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard socket >= 0 else { return -1 }
         var one: Int32 = 1
-        setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &one, socklen_t(MemoryLayout<Int32>.size))
-        let result = Self.call(with: address) { bind(socket, $0, $1) }
-        guard result == 0, Glibc.listen(socket, 128) == 0 else {
+        setsockopt(socket, level, option, &one, socklen_t(MemoryLayout<Int32>.size))
+        guard start(socket) else {
             let code = errno
             close(socket)
             errno = code

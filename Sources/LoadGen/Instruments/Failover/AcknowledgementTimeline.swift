@@ -35,20 +35,7 @@ public struct AcknowledgementTimeline: Sendable {
     public func gap(afterFaultAt fault: UInt64, observedUntil: UInt64) -> Gap {
         precondition(fault <= observedUntil, "a fault is observed after it happened")
         let first = firstIndex(after: fault)
-        var start = first == 0 ? fault : times[first - 1]
-        var longest = Gap(start: start, end: start, isCensored: false)
-        var index = first
-        while index < times.count, times[index] <= observedUntil {
-            if times[index] - start > longest.end - longest.start {
-                longest = Gap(start: start, end: times[index], isCensored: false)
-            }
-            start = times[index]
-            index += 1
-        }
-        if observedUntil - start > longest.end - longest.start {
-            longest = Gap(start: start, end: observedUntil, isCensored: true)
-        }
-        return longest
+        return longestGap(from: first == 0 ? fault : times[first - 1], index: first, until: observedUntil)
     }
 
     /// The longest stretch of `from...until` in which nothing was acknowledged. Both ends count as ends of a stretch,
@@ -56,9 +43,14 @@ public struct AcknowledgementTimeline: Sendable {
     /// - Complexity: O(log n + acknowledgements in the window).
     public func silence(from: UInt64, until: UInt64) -> Gap {
         precondition(from <= until, "a window ends after it started")
+        return longestGap(from: from, index: firstIndex(atOrAfter: from), until: until)
+    }
+
+    /// - Parameter index: the first acknowledgement that ends a stretch.
+    private func longestGap(from: UInt64, index: Int, until: UInt64) -> Gap {
         var start = from
         var longest = Gap(start: from, end: from, isCensored: false)
-        for time in times[firstIndex(atOrAfter: from)..<firstIndex(after: until)] {
+        for time in times[index..<firstIndex(after: until)] {
             if time - start > longest.end - longest.start { longest = Gap(start: start, end: time, isCensored: false) }
             start = time
         }
