@@ -39,11 +39,7 @@ package final class Footprint: Sendable {
         var options = ClientOptions()
         // Each key has a single writer.
         options.usesSessions = false
-        do throws(ClientError) {
-            client = try ClusterAccess.current.client(endpoints: cluster.grpcEndpoints, options: options)
-        } catch {
-            throw .cluster("\(error)")
-        }
+        client = try ClusterAccess.current.connect(cluster.grpcEndpoints, options: options)
         let dead = try Blocking.run { [client] in try await Self.deadRuns(client) }
         // The record comes first, because no later run would remove a topic that has none.
         try writeHeartbeat()

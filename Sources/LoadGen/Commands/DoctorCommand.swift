@@ -89,12 +89,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
     }
 
     private func disk() throws(LoadGenError) -> Finding {
-        let floor: DiskFloor
-        do {
-            floor = try DiskFloor.probe(folder: folder)
-        } catch {
-            throw .usage(error.description)
-        }
+        let floor = try LoadGenError.wrapping(DiskFloor.probe(folder: folder)) { .usage("\($0)") }
         let detail =
             "4 KiB are durable after \(NumberText.milliseconds(floor.p50Seconds)) ms, p99 "
             + "\(NumberText.milliseconds(floor.p99Seconds)) ms"

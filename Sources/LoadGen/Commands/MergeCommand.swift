@@ -73,11 +73,7 @@ struct MergeCommand: ParsableCommand, DirectCommand {
             return try StoredRun.read(StoredRun.path(run, results: results))
         }
         let text = try StoredRun.text(of: run)
-        do {
-            return try JSONReport.decode(Self.report(in: text))
-        } catch {
-            throw .usage("\(run): \(error)")
-        }
+        return try LoadGenError.wrapping(JSONReport.decode(Self.report(in: text))) { .usage("\(run): \($0)") }
     }
 
     /// The lines from a single `{` to a single `}`; the whole text if there are no such lines.

@@ -18,12 +18,14 @@ package enum LoadGenError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Evaluates a call into a lower module, and turns that module's error into `failed`.
-    package static func wrapping<Value>(_ value: @autoclosure () throws -> Value) throws(LoadGenError) -> Value {
+    /// Evaluates a call into a lower module, and turns that module's error into ours: by default, into `failed`.
+    package static func wrapping<Value>(
+        _ value: @autoclosure () throws -> Value, as convert: (any Error) -> LoadGenError = { .failed("\($0)") }
+    ) throws(LoadGenError) -> Value {
         do {
             return try value()
         } catch {
-            throw .failed("\(error)")
+            throw convert(error)
         }
     }
 

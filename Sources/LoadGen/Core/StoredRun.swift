@@ -29,11 +29,7 @@ package enum StoredRun {
             throw .usage("there is no run at \(file); give the id of a run, its folder, or its run.json")
         }
         let json = try text(of: file)
-        do {
-            return try JSONReport.decode(json)
-        } catch {
-            throw .usage("\(file): \(error)")
-        }
+        return try LoadGenError.wrapping(JSONReport.decode(json)) { .usage("\(file): \($0)") }
     }
 
     /// Reads a stored result, also one that an editor or a shell has saved with a byte order mark or as UTF-16.

@@ -106,13 +106,8 @@ struct IngestPlan: Sendable {
     /// A client for batches, which the caller closes.
     func connect(timeoutSeconds: Double) throws(LoadGenError) -> any BatchClient {
         guard client == .grpc else { return try kafka() }
-        var options = ClientOptions()
-        options.requestTimeout = .seconds(timeoutSeconds)
-        do throws(ClientError) {
-            return try ClusterAccess.current.client(endpoints: endpoints, options: options)
-        } catch {
-            throw .cluster("\(error)")
-        }
+        let options = ClientOptions(requestTimeout: .seconds(timeoutSeconds))
+        return try ClusterAccess.current.connect(endpoints, options: options)
     }
 
     /// The time for making the topics, and again for their elections. It grows with their partitions.
@@ -147,8 +142,7 @@ struct IngestPlan: Sendable {
 
     /// Works on several topics at a time, because a load may have thousands.
     private func forEachTopic(_ body: @escaping @Sendable (String, StrataClient) async throws -> Void) async throws {
-        var options = ClientOptions()
-        options.requestTimeout = .seconds(setupSeconds)
+        let options = ClientOptions(requestTimeout: .seconds(setupSeconds))
         try await withStrataClient(endpoints, options: options) { client in
             try await withThrowingTaskGroup(of: Void.self) { group in
                 for (index, topic) in topics.enumerated() {

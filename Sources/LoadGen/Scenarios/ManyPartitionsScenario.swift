@@ -106,8 +106,7 @@ package struct ManyPartitionsScenario {
     private static func connected(
         _ plan: ManyPartitionsPlan, _ body: (StrataClient) async throws -> Void
     ) async throws {
-        var options = ClientOptions()
-        options.requestTimeout = .seconds(settleSeconds)
+        let options = ClientOptions(requestTimeout: .seconds(settleSeconds))
         try await withStrataClient(plan.endpoints, options: options, body)
     }
 

@@ -73,7 +73,7 @@ final class RecordLogWorkload: Sendable {
 
     /// Writes and reads until `stop()`, then waits for all pending receipts.
     func run(endpoints: [String]) async throws {
-        try await withClient(endpoints, requestTimeout: ClientOptions().requestTimeout) { client in
+        try await withStrataClient(endpoints) { client in
             try await client.createTopic(
                 topic, partitions: UInt32(Self.partitions), replicationFactor: Self.replicationFactor,
                 settings: settings)
@@ -105,7 +105,7 @@ final class RecordLogWorkload: Sendable {
 
     /// Reads everything back and judges; after ``run(endpoints:)`` has returned.
     func verdict(endpoints: [String]) async throws -> LogVerdict {
-        try await withClient(endpoints, requestTimeout: Self.lastReadTimeout) { client in
+        try await withStrataClient(endpoints, options: ClientOptions(requestTimeout: Self.lastReadTimeout)) { client in
             for partition in 0..<Self.partitions {
                 try await read(client, partition, by: .last, ReadOptions(follows: false), until: .max)
             }
@@ -114,15 +114,6 @@ final class RecordLogWorkload: Sendable {
             checker.advanceClock(to: MonotonicClock.now())
             return checker.verdict(after: Reader.last.rawValue)
         }
-    }
-
-    /// Runs `body` with a client that is closed afterwards.
-    private func withClient(
-        _ endpoints: [String], requestTimeout: Duration, _ body: (StrataClient) async throws -> Void
-    ) async throws {
-        var options = ClientOptions()
-        options.requestTimeout = requestTimeout
-        try await withStrataClient(endpoints, options: options, body)
     }
 }
 
@@ -139,7 +130,7 @@ extension RecordLogWorkload {
         try await withThrowingDiscardingTaskGroup { group in
             for (number, timeout) in Self.requestTimeouts.enumerated() {
                 group.addTask {
-                    try await self.withClient(endpoints, requestTimeout: timeout) { client in
+                    try await withStrataClient(endpoints, options: ClientOptions(requestTimeout: timeout)) { client in
                         try await self.produce(client, UInt32(number))
                     }
                 }

@@ -32,8 +32,7 @@ final class SessionWorkload: Sendable {
 
     /// Increments until ``stop()``.
     func run(endpoints: [String]) async throws {
-        var options = ClientOptions()
-        options.requestTimeout = .seconds(30)
+        let options = ClientOptions(requestTimeout: .seconds(30))
         let client = try ClusterAccess.current.client(endpoints: endpoints, options: options)
         await withTaskGroup(of: Void.self) { group in
             for number in 0..<Self.clients { group.addTask { await self.work(client, number) } }

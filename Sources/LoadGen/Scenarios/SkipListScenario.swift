@@ -55,12 +55,7 @@ package struct SkipListScenario {
     package static func run(
         allocator: String, seconds: Double, isHeadlineOnly: Bool, seed: UInt64, live: LiveCounters
     ) throws(LoadGenError) -> [ScenarioResult] {
-        let kind: AllocatorKind
-        do {
-            kind = try OptionValue.allocator(allocator)
-        } catch {
-            throw .usage("\(error)")
-        }
+        let kind = try LoadGenError.wrapping(OptionValue.allocator(allocator)) { .usage("\($0)") }
         var lists = [Self(allocator: kind, seconds: seconds, isRandom: true, hasIndex: true)]
         if !isHeadlineOnly {
             lists.append(Self(allocator: kind, seconds: seconds / 4, hasIndex: true))

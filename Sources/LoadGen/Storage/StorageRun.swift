@@ -105,11 +105,7 @@ package enum StorageRun {
     }
 
     private static func close(_ subject: StorageSubject) throws(LoadGenError) {
-        do throws(StorageError) {
-            try subject.close()
-        } catch {
-            throw LoadGenError.failed("the store could not be closed cleanly: \(error)")
-        }
+        try LoadGenError.wrapping(subject.close()) { .failed("the store could not be closed cleanly: \($0)") }
     }
 
     private static func title(_ plan: StoragePlan) -> String {

@@ -150,7 +150,7 @@ final class PeerServers {
             var text = "server_name: \(name)\nlisten: \"\(client)\"\nping_interval: \"10m\"\n"
             text += "jetstream { store_dir: \"\(folder)/\(name)\"\(isDurable ? ", sync_interval: always" : "") }\n"
             if nodes > 1 { text += "cluster { name: peers, listen: \"\(peer)\", routes: [\(routes)] }\n" }
-            try write(text, "\(folder)/\(name).conf")
+            try LoadGenError.wrapping(RunFiles.replace("\(folder)/\(name).conf", with: text))
             try servers.start(path, ["-c", "\(folder)/\(name).conf"], name: name)
         }
         let json =
@@ -168,13 +168,5 @@ final class PeerServers {
     static func syncsNATS(version: String) -> Bool {
         let numbers = version.drop { !$0.isNumber }.split(separator: ".").prefix(2).map { Int($0) ?? 0 }
         return numbers.count == 2 && (numbers[0], numbers[1]) >= (2, 10)
-    }
-
-    private static func write(_ text: String, _ path: String) throws(LoadGenError) {
-        do {
-            try RunFiles.replace(path, with: text)
-        } catch {
-            throw .failed("\(error)")
-        }
     }
 }

@@ -15,3 +15,10 @@ package func withStrataClient<Value>(
         throw error
     }
 }
+
+extension ClientOptions {
+    package init(requestTimeout: Duration) {
+        self.init()
+        self.requestTimeout = requestTimeout
+    }
+}

@@ -103,6 +103,11 @@ package struct ClusterAccess: Sendable {
         return try StrataClient(endpoints: endpoints, options: options)
     }
 
+    /// As ``client(endpoints:options:)``, for callers that end the run when there is no client.
+    package func connect(_ endpoints: [String], options: ClientOptions) throws(LoadGenError) -> StrataClient {
+        try LoadGenError.wrapping(client(endpoints: endpoints, options: options)) { .cluster("\($0)") }
+    }
+
     /// The first request of a RESP connection, whose answer shows that the connection is ready; nil if none is needed.
     var respGreeting: [UInt8]? {
         let words: [String]

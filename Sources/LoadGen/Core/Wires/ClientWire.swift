@@ -61,13 +61,8 @@ final class ClientWire: Wire {
     private var nextTicket: UInt64 = 0
 
     init(_ endpoints: [String], timeoutSeconds: Double) throws(LoadGenError) {
-        var options = ClientOptions()
-        options.requestTimeout = .seconds(timeoutSeconds)
-        do throws(ClientError) {
-            strata = try ClusterAccess.current.client(endpoints: endpoints, options: options)
-        } catch {
-            throw .cluster("\(error)")
-        }
+        let options = ClientOptions(requestTimeout: .seconds(timeoutSeconds))
+        strata = try ClusterAccess.current.connect(endpoints, options: options)
     }
 
     func now() -> UInt64 { MonotonicClock.now() }

@@ -74,11 +74,7 @@ package struct RateOptions: ParsableArguments {
     }
 
     static func objective(_ text: String) throws(LoadGenError) -> Objective {
-        do throws(LabError) {
-            return try Objective(parsing: text)
-        } catch {
-            throw .usage(error.description)
-        }
+        try LoadGenError.wrapping(Objective(parsing: text)) { .usage("\($0)") }
     }
 
     package static func rate(_ text: String, of option: String) throws(LoadGenError) -> Double {

@@ -87,8 +87,7 @@ final class TransactionChain: TransactionalWorkload {
     private func instance(
         _ number: Int, _ body: (StrataClient, TransactionalProducer) async throws -> Void
     ) async {
-        var options = ClientOptions()
-        options.requestTimeout = Self.requestTimeouts[number % Self.requestTimeouts.count]
+        let options = ClientOptions(requestTimeout: Self.requestTimeouts[number % Self.requestTimeouts.count])
         do {
             try await withStrataClient(endpoints, options: options) { client in
                 let producer = try await client.transactionalProducer(

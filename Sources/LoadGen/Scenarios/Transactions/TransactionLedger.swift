@@ -162,8 +162,7 @@ extension TransactionalWorkload {
         let open: String?
         do throws(LoadGenError) {
             open = try Blocking.run {
-                var options = ClientOptions()
-                options.requestTimeout = .seconds(30)
+                let options = ClientOptions(requestTimeout: .seconds(30))
                 return try await withStrataClient(endpoints, options: options) {
                     try await readBack($0, live: live)
                 }
