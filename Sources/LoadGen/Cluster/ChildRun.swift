@@ -47,7 +47,7 @@ package enum ChildRun {
             for index in ended {
                 let status = children[index].status
                 if case .exited(let code) = status, accepted.contains(code) { continue }
-                let words = output(lines[index].log).split(whereSeparator: \.isNewline).last ?? "no output"
+                let words = SystemFiles.text(lines[index].log).split(whereSeparator: \.isNewline).last ?? "no output"
                 throw .failed("\(status): \(words)")
             }
             running.removeAll { ended.contains($0) }
@@ -57,16 +57,12 @@ package enum ChildRun {
             }
             MonotonicClock.sleep(seconds: 0.01)
         }
-        return lines.map { output($0.log) }
+        return lines.map { SystemFiles.text($0.log) }
     }
 
     /// Runs a program that answers at once, with its errors in its output; nil if it does not answer.
     package static func ask(_ executable: String, _ arguments: [String]) -> CommandCapture.Output? {
         CommandCapture.run(["sh", "-c", "exec \"$0\" \"$@\" 2>&1", executable] + arguments, deadlineSeconds: 60)
-    }
-
-    private static func output(_ log: String) -> String {
-        String(decoding: FileManager.default.contents(atPath: log) ?? Data(), as: UTF8.self)
     }
 
     /// Signals all running children at once, so that each has the whole grace period to clean up.

@@ -1,6 +1,7 @@
 // Ports for the embedded nodes. They are taken from below the kernel's range for outgoing connections: a port from that
 // range could be taken by any client while its node is down, and the node could not come back.
 import Glibc
+import LabKit
 package import LoadCore
 import Synchronization
 
@@ -35,11 +36,7 @@ package enum FreePorts {
     }
 
     private static func outgoingRangeStart() -> UInt16 {
-        guard let file = fopen("/proc/sys/net/ipv4/ip_local_port_range", "r") else { return 32_768 }
-        defer { fclose(file) }
-        var line = [CChar](repeating: 0, count: 64)
-        guard fgets(&line, Int32(line.count), file) != nil else { return 32_768 }
-        return UInt16(clamping: strtol(line, nil, 10))
+        UInt16(SystemFiles.text("/proc/sys/net/ipv4/ip_local_port_range").prefix(while: \.isNumber)) ?? 32_768
     }
 
     /// Keeps other LoadGens off a port, also before its node listens and while that is down. The reservation is a name

@@ -76,7 +76,7 @@ struct ProcessorTimes {
 
     /// Reads /proc/stat; returns zeros if the file is missing.
     static func now() -> ProcessorTimes {
-        let text = String(decoding: FileManager.default.contents(atPath: "/proc/stat") ?? Data(), as: UTF8.self)
+        let text = SystemFiles.text("/proc/stat")
         let times = text.prefix { $0 != "\n" }.split(separator: " ").dropFirst().prefix(8).map { UInt64($0) ?? 0 }
         return ProcessorTimes(all: times.reduce(0, &+), stolen: times.count == 8 ? times[7] : 0)
     }

@@ -61,7 +61,7 @@ package final class Profiler {
     package func finishSystemCalls() -> Double? {
         counting.send(SIGINT)
         guard counting.waitForExit(seconds: 5) else { return nil }
-        let text = String(decoding: FileManager.default.contents(atPath: folder + "/calls") ?? Data(), as: UTF8.self)
+        let text = SystemFiles.text(folder + "/calls")
         let line = text.split(separator: "\n").first { $0.contains("raw_syscalls") }
         return line.flatMap { UInt64($0.prefix { $0 != "," }) }.map { Double($0) }
     }
@@ -70,7 +70,7 @@ package final class Profiler {
     /// - Throws: perf's own message, with advice on installing perf and getting the permission.
     package func finish() throws(LoadGenError) -> Profile {
         guard recording.status == .running else {
-            let log = String(decoding: FileManager.default.contents(atPath: folder + "/log") ?? Data(), as: UTF8.self)
+            let log = SystemFiles.text(folder + "/log")
             let said = log.split(whereSeparator: \.isNewline).prefix(2).joined(separator: " ")
             throw .failed("\(said.printable); \(Self.remedy)")
         }

@@ -16,7 +16,7 @@ package enum ServerProcess {
 
     /// Returns the processes that listen at the addresses, each once; none unless all are found.
     package static func listening(at addresses: [SocketAddress]) -> [pid_t] {
-        let table = text("/proc/net/tcp") + text("/proc/net/tcp6")
+        let table = SystemFiles.text("/proc/net/tcp") + SystemFiles.text("/proc/net/tcp6")
         var wanted: [Set<String>] = []
         for address in addresses {
             guard address.isLocal else { return [] }
@@ -29,7 +29,7 @@ package enum ServerProcess {
             guard !processes.isEmpty else { return [] }
             found += processes.sorted().filter { !found.contains($0) }
         }
-        return found.contains { relays.contains(String(text("/proc/\($0)/comm").dropLast())) } ? [] : found
+        return found.contains { relays.contains(String(SystemFiles.text("/proc/\($0)/comm").dropLast())) } ? [] : found
     }
 
     /// Returns the listening sockets that take connections to an address, named as in /proc/PID/fd.
@@ -56,7 +56,7 @@ package enum ServerProcess {
         guard !sockets.isEmpty else { return [:] }
         let files = FileManager.default
         var owners: [String: [pid_t]] = [:]
-        for pid in ((try? files.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap({ pid_t($0) }) {
+        for pid in SystemFiles.processes {
             for file in (try? files.contentsOfDirectory(atPath: "/proc/\(pid)/fd")) ?? [] {
                 guard let name = try? files.destinationOfSymbolicLink(atPath: "/proc/\(pid)/fd/\(file)"),
                     sockets.contains(name)
@@ -75,7 +75,8 @@ package enum ServerProcess {
     }
 
     package static func memory(of pid: pid_t) -> ServerMemory? {
-        let lines = (text("/proc/\(pid)/status") + text("/proc/\(pid)/smaps_rollup")).split(separator: "\n")
+        let lines = (SystemFiles.text("/proc/\(pid)/status") + SystemFiles.text("/proc/\(pid)/smaps_rollup")).split(
+            separator: "\n")
         func bytes(_ name: String) -> UInt64? {
             let line = lines.first { $0.hasPrefix(name + ":") }
             return line.flatMap { ProcessFacts.value(of: name, line: String($0)) }.map { $0 &* 1024 }
@@ -90,9 +91,10 @@ package enum ServerProcess {
     package static func kernelCounts(of pid: pid_t, countsMachine: Bool) -> KernelCounts {
         let threads = (try? FileManager.default.contentsOfDirectory(atPath: "/proc/\(pid)/task")) ?? []
         var counts = kernelCounts(
-            stat: text("/proc/\(pid)/stat"), threads: threads.map { text("/proc/\(pid)/task/\($0)/status") },
-            interfaces: text("/proc/self/net/dev"))
-        counts.diskFlushes = countsMachine ? flushes(diskstats: text("/proc/diskstats")) : 0
+            stat: SystemFiles.text("/proc/\(pid)/stat"),
+            threads: threads.map { SystemFiles.text("/proc/\(pid)/task/\($0)/status") },
+            interfaces: SystemFiles.text("/proc/self/net/dev"))
+        counts.diskFlushes = countsMachine ? flushes(diskstats: SystemFiles.text("/proc/diskstats")) : 0
         if !countsMachine { counts.networkBytes = 0 }
         return counts
     }
@@ -108,7 +110,7 @@ package enum ServerProcess {
         var counts = KernelCounts()
         let fields = (stat.split(separator: ")").last ?? "").split(separator: " ").map { Double($0) ?? 0 }
         if fields.count > 12 {
-            let ticks = Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
+            let ticks = SystemFiles.ticksPerSecond
             (counts.userSeconds, counts.kernelSeconds) = (fields[11] / ticks, fields[12] / ticks)
             counts.pageFaults = fields[7] + fields[9]
         }
@@ -121,9 +123,5 @@ package enum ServerProcess {
         counts.networkBytes = interfaces.split(separator: "\n").lazy
             .compactMap { ProcessFacts.value(of: "lo", line: String($0)) }.first.map { Double($0) }
         return counts
-    }
-
-    private static func text(_ path: String) -> String {
-        String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
     }
 }

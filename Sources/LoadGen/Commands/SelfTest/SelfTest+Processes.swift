@@ -98,7 +98,7 @@ extension SelfTest {
             if Interruption.isRequested || MonotonicClock.now() > deadline || child.status != .running && !hasCome() {
                 child.killNow()
                 try Interruption.check()
-                let log = String(decoding: FileManager.default.contents(atPath: "child.log") ?? Data(), as: UTF8.self)
+                let log = SystemFiles.text("child.log")
                 throw .failed("LoadGen ended or hung before \(what): \(child.status)\n\(log.suffix(2000))")
             }
             MonotonicClock.sleep(seconds: 0.005)

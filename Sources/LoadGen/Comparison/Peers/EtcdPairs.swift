@@ -139,7 +139,7 @@ struct EtcdPair: Sendable {
     private static func memory(of processes: [pid_t]) -> [Double] {
         [("Pss", "smaps_rollup"), ("VmRSS", "status"), ("RssAnon", "status")].map {
             (name: String, file: String) -> Double in
-            processes.reduce(0) { $0 + Double(ChildCosts.field(name, $1, file) ?? 0) / 1024 }
+            processes.reduce(0) { $0 + Double(ProcessFacts.field(name, in: "/proc/\($1)/\(file)") ?? 0) / 1024 }
         }
     }
 

@@ -5,9 +5,11 @@ package import Glibc
 package enum ProcessFacts {
     /// Bytes that this process caused to be sent to storage, less those of files removed before they were sent
     /// (proc(5), `io`).
-    package static var writtenBytes: UInt64? {
-        guard let written = field("write_bytes", in: "/proc/self/io") else { return nil }
-        let cancelled = field("cancelled_write_bytes", in: "/proc/self/io") ?? 0
+    package static var writtenBytes: UInt64? { writtenBytes(of: getpid()) }
+
+    package static func writtenBytes(of pid: pid_t) -> UInt64? {
+        guard let written = deviceBytes(of: pid) else { return nil }
+        let cancelled = field("cancelled_write_bytes", in: "/proc/\(pid)/io") ?? 0
         return written - min(written, cancelled)
     }
 
@@ -32,7 +34,7 @@ package enum ProcessFacts {
         return write(file, "5", 1) == 1
     }
 
-    private static func field(_ name: String, in path: String) -> UInt64? {
+    package static func field(_ name: String, in path: String) -> UInt64? {
         guard let file = fopen(path, "r") else { return nil }
         defer { fclose(file) }
         var line = [CChar](repeating: 0, count: 256)

@@ -11,11 +11,7 @@ package struct ProcessUsage: Hashable {
 
     /// Nil when the process is gone.
     package static func of(_ pid: pid_t, at time: UInt64) -> ProcessUsage? {
-        guard let file = fopen("/proc/\(pid)/stat", "r") else { return nil }
-        defer { fclose(file) }
-        var line = [CChar](repeating: 0, count: 1024)
-        guard fgets(&line, Int32(line.count), file) != nil else { return nil }
-        return parse(String(decoding: line.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self), at: time)
+        parse(SystemFiles.text("/proc/\(pid)/stat"), at: time)
     }
 
     /// Parses proc(5) `stat`. Fields are counted from the last `)`, because the command name may hold any character.
@@ -35,6 +31,6 @@ package struct ProcessUsage: Hashable {
         let seconds = MonotonicClock.seconds(from: before.time, to: time)
         guard seconds > 0, processorTicks >= before.processorTicks else { return 0 }
         let ticks = Double(processorTicks - before.processorTicks)
-        return ticks / Double(max(1, sysconf(Int32(_SC_CLK_TCK)))) / seconds
+        return ticks / SystemFiles.ticksPerSecond / seconds
     }
 }

@@ -14,12 +14,9 @@ struct MachineCounters: Hashable, Sendable {
     var memoryStallSeconds = 0.0
 
     static func read() -> MachineCounters {
-        func text(_ path: String) -> String {
-            String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
-        }
-        return MachineCounters(
-            stat: text("/proc/stat"), memoryPressure: text("/proc/pressure/memory"),
-            ticksPerSecond: Double(max(1, sysconf(Int32(_SC_CLK_TCK)))))
+        MachineCounters(
+            stat: SystemFiles.text("/proc/stat"), memoryPressure: SystemFiles.text("/proc/pressure/memory"),
+            ticksPerSecond: SystemFiles.ticksPerSecond)
     }
 
     init() {}
@@ -186,11 +183,11 @@ public struct NoiseLog: Sendable {
             getrusage(__rusage_who_t(who.rawValue), &usage)
             total += Double(usage.ru_utime.tv_sec) + Double(usage.ru_utime.tv_usec) / 1e6
         }
-        let ticks = Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
+        let ticks = SystemFiles.ticksPerSecond
         for process in processes {
-            let stat = FileManager.default.contents(atPath: "/proc/\(process)/stat") ?? Data()
+            let stat = SystemFiles.text("/proc/\(process)/stat")
             // The command stands in parentheses and may hold anything; user time is the twelfth field after it.
-            let fields = String(decoding: stat, as: UTF8.self).split(separator: ")").last?.split(separator: " ") ?? []
+            let fields = stat.split(separator: ")").last?.split(separator: " ") ?? []
             if fields.count > 11 { total += (Double(fields[11]) ?? 0) / ticks }
         }
         return ProcessFamily.descendants(of: processes).reduce(total) { $0 + $1.userSeconds }

@@ -14,8 +14,7 @@ struct OtherPrograms: Sendable {
     /// - Parameter processes: they, this process and the descendants of both belong to the run.
     init(beside processes: [Int32]) {
         var stats: [Int32: [UInt8]] = [:]
-        for name in (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? [] {
-            guard let pid = Int32(name) else { continue }
+        for pid in SystemFiles.processes {
             stats[pid] = FileManager.default.contents(atPath: "/proc/\(pid)/stat").map(Array.init)
         }
         self.init(stats: stats, own: Set(processes + [getpid()]))
@@ -37,6 +36,6 @@ struct OtherPrograms: Sendable {
     /// The time that the programs which still run have used since an earlier moment.
     func seconds(since earlier: OtherPrograms) -> Double {
         ticks.reduce(0) { $0 + max(0, $1.value - (earlier.ticks[$1.key] ?? 0)) }
-            / Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
+            / SystemFiles.ticksPerSecond
     }
 }

@@ -43,8 +43,7 @@ package struct ProcessFamily {
         guard !servers.isEmpty else { return [] }
         var found: [Usage] = []
         for _ in 0..<readingsMax {
-            let all = ((try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []).compactMap { Int32($0) }
-            let family = ProcessFamily(of: all)
+            let family = ProcessFamily(of: SystemFiles.processes)
             found = servers.map { family.descendants(of: $0, without: servers) }
             // A child that ends meanwhile moves its time to its parent, so it may be counted twice or not at all.
             let members = servers + found.flatMap(\.running)
@@ -56,16 +55,12 @@ package struct ProcessFamily {
 
     private init(of processes: [Int32]) {
         var stats: [Int32: String] = [:]
-        for pid in processes {
-            stats[pid] = FileManager.default.contents(atPath: "/proc/\(pid)/stat").map {
-                String(decoding: $0, as: UTF8.self)
-            }
-        }
+        for pid in processes { stats[pid] = SystemFiles.text("/proc/\(pid)/stat") }
         self.init(stats: stats, observer: getpid())
     }
 
     func descendants(of server: Int32, without others: [Int32]) -> Usage {
-        let ticks = Double(max(1, sysconf(Int32(_SC_CLK_TCK))))
+        let ticks = SystemFiles.ticksPerSecond
         var (usage, waiting, seen) = (Usage(), [server], observers.union(others + [server]))
         while let pid = waiting.popLast() {
             guard let counts = fields[pid] else { continue }

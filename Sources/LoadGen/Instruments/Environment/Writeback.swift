@@ -21,7 +21,7 @@ package final class Writeback: Sendable {
     package static func finish(
         folder: String, seconds: Double, isInterrupted: () -> Bool, announce: (Double) -> Void = { _ in }
     ) {
-        let text = String(decoding: FileManager.default.contents(atPath: "/proc/meminfo") ?? Data(), as: UTF8.self)
+        let text = SystemFiles.text("/proc/meminfo")
         let bytes = waitingBytes(in: text)
         guard bytes >= bytesMin, seconds > 0, !isInterrupted() else { return }
         announce(bytes)
