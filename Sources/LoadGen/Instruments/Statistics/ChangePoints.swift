@@ -24,13 +24,10 @@ public enum ChangePoints {
     private static let orders = 199
 
     /// Returns the significant changes, in order. Detecting one reliably takes about fourteen values or more.
-    /// - Parameters:
-    ///   - values: the series; all values must be positive.
-    ///   - leastEffect: the smallest relative change to report, as a fraction.
+    /// Changes below ``PairedComparison/leastEffect`` are left out.
+    /// - Parameter values: the series; all values must be positive.
     /// - Complexity: O(count²), and about 200 times as much for each change.
-    public static func find(
-        _ values: [Double], leastEffect: Double = PairedComparison.leastEffect
-    ) -> [ChangePoint] {
+    public static func find(_ values: [Double]) -> [ChangePoint] {
         var random = SeededRandom(seed: UInt64(values.count))
         var starts: [Int] = []
         var open = [0..<values.count]
@@ -45,7 +42,7 @@ public enum ChangePoints {
         var level = 0..<(ends.first ?? 0)
         for (start, end) in zip(ends, ends.dropFirst()) {
             let (before, after) = (Sample(values[level]).median ?? 1, Sample(values[start..<end]).median ?? 1)
-            guard max(after / before, before / after) >= 1 + leastEffect else {
+            guard max(after / before, before / after) >= 1 + PairedComparison.leastEffect else {
                 level = level.lowerBound..<end
                 continue
             }

@@ -71,9 +71,13 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     ) -> RunEnvironment {
         var environment = captureMachine(dataFolder: dataFolder, built: built)
         environment.swift = swiftVersion()
-        guard let git = checkout.map({ GitState.capture(folder: $0) }) else { return environment }
-        if git.commit != unknown { environment.commit = git.commit }
-        (environment.branch, environment.dirty) = (git.branch, git.dirty)
+        guard let checkout else { return environment }
+        func git(_ arguments: String...) -> String? {
+            CommandCapture.run(["git", "-C", checkout] + arguments).flatMap { $0.status == 0 ? $0.text : nil }
+        }
+        environment.commit = git("rev-parse", "HEAD") ?? environment.commit
+        environment.branch = git("rev-parse", "--abbrev-ref", "HEAD") ?? unknown
+        environment.dirty = git("status", "--porcelain", "--untracked-files=no")?.isEmpty == false
         return environment
     }
 
@@ -179,25 +183,5 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
 
     private static func string<Name>(_ name: Name) -> String {
         withUnsafeBytes(of: name) { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
-    }
-}
-
-/// The commit, branch and local changes of a checkout.
-struct GitState: Hashable {
-    var commit: String
-    var branch: String
-    var dirty: Bool
-
-    static func capture(folder: String) -> GitState {
-        func git(_ arguments: String...) -> String? {
-            guard let output = CommandCapture.run(["git", "-C", folder] + arguments), output.status == 0 else {
-                return nil
-            }
-            return output.text
-        }
-        return GitState(
-            commit: git("rev-parse", "HEAD") ?? RunEnvironment.unknown,
-            branch: git("rev-parse", "--abbrev-ref", "HEAD") ?? RunEnvironment.unknown,
-            dirty: git("status", "--porcelain", "--untracked-files=no").map { !$0.isEmpty } ?? false)
     }
 }

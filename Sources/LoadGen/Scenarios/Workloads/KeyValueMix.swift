@@ -33,40 +33,6 @@ package struct KeyValueMix: Hashable, Sendable {
     /// The syntax of `--mix`.
     static let form = "read=80,update=10,insert=5,modify=5,scan=0,delete=0, which make 100"
 
-    init(
-        read: Double = 0, update: Double = 0, insert: Double = 0, modify: Double = 0, scan: Double = 0,
-        delete: Double = 0
-    ) {
-        self.read = read
-        self.update = update
-        self.insert = insert
-        self.modify = modify
-        self.scan = scan
-        self.delete = delete
-    }
-
-    /// Nil for anything but ``form``.
-    init?(parsing text: String) {
-        for part in TypedValue.list(text) {
-            let words = part.split(separator: "=", omittingEmptySubsequences: false).map {
-                TypedValue.word(String($0))
-            }
-            guard words.count == 2 else { return nil }
-            let number: Substring = words[1].dropLast(words[1].hasSuffix("%") ? 1 : 0)
-            guard let share = Double(number), (0...100).contains(share) else { return nil }
-            switch words[0] {
-            case "read": read = share
-            case "update", "write": update = share
-            case "insert": insert = share
-            case "modify": modify = share
-            case "scan": scan = share
-            case "delete": delete = share
-            default: return nil
-            }
-        }
-        guard abs(read + update + insert + modify + scan + delete - 100) < 0.001 else { return nil }
-    }
-
     /// The share of each kind, in the order of `OperationKind`.
     var shares: [(kind: OperationKind, percent: Double)] {
         Array(zip(OperationKind.allCases, [read, update, insert, modify, scan, delete]))
@@ -90,6 +56,30 @@ package struct KeyValueMix: Hashable, Sendable {
 
     /// `5`, `99.9`: as many of four decimals as are needed.
     package static func text(percent: Double) -> String { NumberText.fixed(percent, 4).replacing(/\.?0*$/, with: "") }
+}
+
+extension KeyValueMix {
+    /// Nil for anything but ``form``.
+    init?(parsing text: String) {
+        for part in TypedValue.list(text) {
+            let words = part.split(separator: "=", omittingEmptySubsequences: false).map {
+                TypedValue.word(String($0))
+            }
+            guard words.count == 2 else { return nil }
+            let number: Substring = words[1].dropLast(words[1].hasSuffix("%") ? 1 : 0)
+            guard let share = Double(number), (0...100).contains(share) else { return nil }
+            switch words[0] {
+            case "read": read = share
+            case "update", "write": update = share
+            case "insert": insert = share
+            case "modify": modify = share
+            case "scan": scan = share
+            case "delete": delete = share
+            default: return nil
+            }
+        }
+        guard abs(read + update + insert + modify + scan + delete - 100) < 0.001 else { return nil }
+    }
 }
 
 /// The clients of one thread and its keys. If the mix reads, they first write each initial key once.
