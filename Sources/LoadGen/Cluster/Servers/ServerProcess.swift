@@ -75,8 +75,7 @@ package enum ServerProcess {
     }
 
     package static func memory(of pid: pid_t) -> ServerMemory? {
-        let lines = (SystemFiles.text("/proc/\(pid)/status") + SystemFiles.text("/proc/\(pid)/smaps_rollup")).split(
-            separator: "\n")
+        let lines = ["status", "smaps_rollup"].flatMap { SystemFiles.text("/proc/\(pid)/\($0)").split(separator: "\n") }
         func bytes(_ name: String) -> UInt64? {
             let line = lines.first { $0.hasPrefix(name + ":") }
             return line.flatMap { ProcessFacts.value(of: name, line: String($0)) }.map { $0 &* 1024 }

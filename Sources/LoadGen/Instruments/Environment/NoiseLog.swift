@@ -1,7 +1,6 @@
 // Records noise during a run: other programs, other guests of the host, memory pressure and changes of CPU speed.
 // Counters are read between measurements, never during one.
 import Base
-internal import Foundation
 internal import Glibc
 
 /// Cumulative counters of the machine.

@@ -1,6 +1,5 @@
 // Has the kernel write its dirty pages before a measurement, and not during it. A build leaves gigabytes of them.
 import Base
-internal import Foundation
 internal import Glibc
 internal import Synchronization
 
