@@ -15,10 +15,3 @@ package func withStrataClient<Value>(
         throw error
     }
 }
-
-extension ClientOptions {
-    package init(requestTimeout: Duration) {
-        self.init()
-        self.requestTimeout = requestTimeout
-    }
-}
