@@ -6,21 +6,7 @@ package struct AddPartitionsToTxnRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 0...3
     package static let firstFlexibleVersion: Int16 = 3
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Int32] = []
-
-        package init() {}
-
-        package init(name: String, partitions: [Int32]) {
-            (self.name, self.partitions) = (name, partitions)
-        }
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopicIndexes
 
     package var transactionalID: String = ""
     package var producerID: Int64 = -1

@@ -19,17 +19,7 @@ package struct DeleteRecordsRequest: KafkaRequest {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package var topics: [Topic] = []
     package var timeoutMs: Int32 = 0
@@ -61,21 +51,7 @@ package struct DeleteRecordsResponse: KafkaResponse {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package init(name: String, partitions: [Partition]) {
-            (self.name, self.partitions) = (name, partitions)
-        }
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package var throttleTimeMs: Int32 = 0
     package var topics: [Topic] = []

@@ -6,17 +6,7 @@ package struct DescribeLogDirsRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 0...5
     package static let firstFlexibleVersion: Int16 = 2
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Int32] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopicIndexes
 
     /// Nil for all topics.
     package var topics: [Topic]?
@@ -47,17 +37,7 @@ package struct DescribeLogDirsResponse: KafkaResponse {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package struct Folder: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none

@@ -6,17 +6,7 @@ package struct DescribeProducersRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 0...0
     package static let firstFlexibleVersion: Int16 = 0
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Int32] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopicIndexes
 
     package var topics: [Topic] = []
 
@@ -64,17 +54,7 @@ package struct DescribeProducersResponse: KafkaResponse {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package var throttleTimeMs: Int32 = 0
     package var topics: [Topic] = []

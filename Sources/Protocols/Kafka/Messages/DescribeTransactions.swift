@@ -16,7 +16,7 @@ package struct DescribeTransactionsRequest: KafkaRequest {
 }
 
 package struct DescribeTransactionsResponse: KafkaResponse {
-    package typealias Topic = AddPartitionsToTxnRequest.Topic
+    package typealias Topic = KafkaTopicIndexes
 
     package struct Transaction: KafkaStructure {
         package var errorCode: KafkaErrorCode = .none

@@ -28,17 +28,7 @@ package struct ListOffsetsRequest: KafkaRequest {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package var replicaID: Int32 = -1
     package var isolationLevel: Int8 = 0
@@ -73,17 +63,7 @@ package struct ListOffsetsResponse: KafkaResponse {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package var throttleTimeMs: Int32 = 0
     package var topics: [Topic] = []

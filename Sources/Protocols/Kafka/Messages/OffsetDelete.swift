@@ -6,17 +6,7 @@ package struct OffsetDeleteRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 0...0
     package static let firstFlexibleVersion: Int16 = .max
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Int32] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopicIndexes
 
     package var groupID: String = ""
     package var topics: [Topic] = []

@@ -6,21 +6,7 @@ package struct OffsetFetchRequest: KafkaRequest {
     package static let versions: ClosedRange<Int16> = 0...9
     package static let firstFlexibleVersion: Int16 = 6
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Int32] = []
-
-        package init() {}
-
-        package init(name: String, partitions: [Int32]) {
-            (self.name, self.partitions) = (name, partitions)
-        }
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopicIndexes
 
     package struct Group: KafkaStructure {
         package var groupID: String = ""
@@ -75,21 +61,7 @@ package struct OffsetFetchResponse: KafkaResponse {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package init(name: String, partitions: [Partition]) {
-            (self.name, self.partitions) = (name, partitions)
-        }
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package struct Group: KafkaStructure {
         package var groupID: String = ""

@@ -22,17 +22,7 @@ package struct OffsetForLeaderEpochRequest: KafkaRequest {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package var replicaID: Int32 = -2
     package var topics: [Topic] = []
@@ -62,17 +52,7 @@ package struct OffsetForLeaderEpochResponse: KafkaResponse {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package var throttleTimeMs: Int32 = 0
     package var topics: [Topic] = []

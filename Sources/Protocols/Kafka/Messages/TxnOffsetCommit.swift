@@ -22,21 +22,7 @@ package struct TxnOffsetCommitRequest: KafkaRequest {
         }
     }
 
-    package struct Topic: KafkaStructure {
-        package var name: String = ""
-        package var partitions: [Partition] = []
-
-        package init() {}
-
-        package init(name: String, partitions: [Partition]) {
-            (self.name, self.partitions) = (name, partitions)
-        }
-
-        package mutating func code(_ coder: inout KafkaCoder) {
-            coder.field(&name)
-            coder.field(&partitions)
-        }
-    }
+    package typealias Topic = KafkaTopic<Partition>
 
     package var transactionalID: String = ""
     package var groupID: String = ""

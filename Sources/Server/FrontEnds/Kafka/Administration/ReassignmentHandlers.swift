@@ -28,9 +28,7 @@ enum ReassignmentHandlers {
             return response
         }
         response.topics = zip(request.topics, results).map { topic, result in
-            var answer = AlterPartitionReassignmentsResponse.Topic()
-            answer.name = topic.name
-            answer.partitions = topic.partitions.map { partition in
+            let partitions = topic.partitions.map { partition in
                 let own = (try? result.get())?[UInt32(bitPattern: partition.index)].map(calls.failure)
                 let failure = result.refusal ?? own
                 var answer = AlterPartitionReassignmentsResponse.Partition()
@@ -38,7 +36,7 @@ enum ReassignmentHandlers {
                 (answer.errorCode, answer.errorMessage) = (failure?.code ?? .none, failure?.message)
                 return answer
             }
-            return answer
+            return KafkaTopic(name: topic.name, partitions: partitions)
         }
         return response
     }
@@ -74,8 +72,7 @@ enum ReassignmentHandlers {
             Dictionary(topics.map { (Array($0.name.utf8), Set($0.partitions)) }) { $0.union($1) }
         }
         for topic in cluster.topics where !topic.isInternal {
-            var listed = ListPartitionReassignmentsResponse.Topic()
-            listed.name = topic.name
+            var listed = ListPartitionReassignmentsResponse.Topic(name: topic.name, partitions: [])
             for partition in topic.partitions {
                 guard let move = partition.move else { continue }
                 var entry = ListPartitionReassignmentsResponse.Partition()

@@ -45,8 +45,7 @@ enum OffsetHandlers {
         }
         var response = ListOffsetsResponse()
         for asked in request.topics {
-            var topic = ListOffsetsResponse.Topic()
-            topic.name = asked.name
+            var topic = ListOffsetsResponse.Topic(name: asked.name, partitions: [])
             for question in asked.partitions {
                 var partition = ListOffsetsResponse.Partition()
                 partition.index = question.index
@@ -108,8 +107,7 @@ enum OffsetHandlers {
         }
         var response = OffsetForLeaderEpochResponse()
         for asked in request.topics {
-            var topic = OffsetForLeaderEpochResponse.Topic()
-            topic.name = asked.name
+            var topic = OffsetForLeaderEpochResponse.Topic(name: asked.name, partitions: [])
             for question in asked.partitions {
                 var partition = OffsetForLeaderEpochResponse.Partition()
                 partition.index = question.index

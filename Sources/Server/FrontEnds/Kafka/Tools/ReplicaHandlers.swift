@@ -42,10 +42,8 @@ enum ReplicaHandlers {
         var answers = await calls.each(asked) { await producers(of: $0.topic, $0.index, calls, until: deadline) }[...]
         var response = DescribeProducersResponse()
         for (name, indexes) in topics {
-            var topic = DescribeProducersResponse.Topic()
-            (topic.name, topic.partitions) = (name, Array(answers.prefix(indexes.count)))
+            response.topics.append(KafkaTopic(name: name, partitions: Array(answers.prefix(indexes.count))))
             answers = answers.dropFirst(indexes.count)
-            response.topics.append(topic)
         }
         return response
     }
@@ -85,8 +83,7 @@ extension DescribeLogDirsResponse.Folder {
         for topic in asked ?? [] { wanted[Array(topic.name.utf8), default: []].formUnion(topic.partitions) }
         for (name, replicas) in Dictionary(grouping: stored.replicas, by: \.topic).sorted(by: { $0.key < $1.key }) {
             let indexes = wanted[Array(name.utf8)] ?? []
-            var topic = DescribeLogDirsResponse.Topic()
-            topic.name = name
+            var topic = DescribeLogDirsResponse.Topic(name: name, partitions: [])
             for replica in replicas.sorted(by: { $0.partition < $1.partition }) {
                 var partition = DescribeLogDirsResponse.Partition()
                 partition.index = Int32(clamping: replica.partition)
