@@ -21,14 +21,4 @@ package struct AddOffsetsToTxnRequest: KafkaRequest {
     }
 }
 
-package struct AddOffsetsToTxnResponse: KafkaResponse {
-    package var throttleTimeMs: Int32 = 0
-    package var errorCode: KafkaErrorCode = .none
-
-    package init() {}
-
-    package mutating func code(_ coder: inout KafkaCoder) {
-        coder.field(&throttleTimeMs)
-        coder.field(&errorCode)
-    }
-}
+package typealias AddOffsetsToTxnResponse = EndTxnResponse

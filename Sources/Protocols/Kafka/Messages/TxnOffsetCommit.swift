@@ -48,16 +48,4 @@ package struct TxnOffsetCommitRequest: KafkaRequest {
     }
 }
 
-package struct TxnOffsetCommitResponse: KafkaResponse {
-    package typealias Topic = OffsetCommitResponse.Topic
-
-    package var throttleTimeMs: Int32 = 0
-    package var topics: [Topic] = []
-
-    package init() {}
-
-    package mutating func code(_ coder: inout KafkaCoder) {
-        coder.field(&throttleTimeMs)
-        coder.field(&topics)
-    }
-}
+package typealias TxnOffsetCommitResponse = AddPartitionsToTxnResponse
