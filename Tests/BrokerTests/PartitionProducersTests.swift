@@ -1,6 +1,3 @@
-// After a restart, a partition rebuilds the same producer table from its file, its log, or both. A file that is damaged
-// or older than the start of the log causes no wrong answers.
-import Cluster
 import FileIO
 import Raft
 import Records
@@ -10,6 +7,9 @@ import SuiteTraits
 import Testing
 
 @testable import Broker
+// After a restart, a partition rebuilds the same producer table from its file, its log, or both. A file that is damaged
+// or older than the start of the log causes no wrong answers.
+@testable import Cluster
 
 @Suite(.shared) struct PartitionProducersTests {
     /// Runs tasks at once, on the caller's thread.

@@ -1,7 +1,6 @@
 // What a partition's readers see of transactions, after restarts, with a lost table, and with more aborts than the
 // table lists. A partition without transactions is served without a search of its log.
 import Base
-import Cluster
 import FileIO
 import Raft
 import Records
@@ -11,6 +10,7 @@ import SuiteTraits
 import Testing
 
 @testable import Broker
+@testable import Cluster
 
 @Suite(.shared) struct PartitionTransactionsTests {
     private final class DirectExecutor: BlockingExecutor {

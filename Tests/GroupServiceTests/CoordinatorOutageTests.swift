@@ -1,5 +1,3 @@
-// A coordinator that is out of service applies no more commands, so its waiting joins and syncs must fail.
-import Cluster
 import ConsumerGroups
 import SimulatedIO
 import Storage
@@ -7,6 +5,8 @@ import SuiteTraits
 import Synchronization
 import Testing
 
+// A coordinator that is out of service applies no more commands, so its waiting joins and syncs must fail.
+@testable import Cluster
 @testable import GroupService
 
 private final class InlineExecutor: BlockingExecutor {

@@ -77,17 +77,7 @@ package struct ProduceReceipt: Hashable, Sendable {
     /// The number of records in the batch.
     package var recordCount: UInt32
     /// The time that the leader gave the records, if the topic has `LogAppendTime`.
-    package let appendTime: Int64?
-    /// Creates a receipt for one batch.
-    package init(baseOffset: UInt64, recordCount: UInt32) {
-        self.init(baseOffset: baseOffset, recordCount: recordCount, appendTime: nil)
-    }
-
-    init(baseOffset: UInt64, recordCount: UInt32, appendTime: Int64?) {
-        self.appendTime = appendTime
-        self.baseOffset = baseOffset
-        self.recordCount = recordCount
-    }
+    package var appendTime: Int64?
 }
 
 /// What a fetch found: whole record batches (Kafka v2), back to back. The first may begin below the asked offset.
@@ -195,19 +185,6 @@ package struct PartitionDescription: Hashable, Sendable {
     package var cleaning: CleaningStatus?
     /// Why the answering node's replica is out of service; nil if it is not.
     package var problem: String?
-    /// Creates a description of a partition.
-    package init(
-        partition: UInt32, leader: MemberAddress?, term: UInt64, replicas: [String], logStartOffset: UInt64,
-        highWatermark: UInt64, problem: String? = nil
-    ) {
-        self.problem = problem
-        self.partition = partition
-        self.leader = leader
-        self.term = term
-        self.replicas = replicas
-        self.logStartOffset = logStartOffset
-        self.highWatermark = highWatermark
-    }
 }
 
 /// One topic as the answering node sees it.
@@ -215,24 +192,13 @@ package struct TopicDescription: Hashable, Sendable {
     /// The topic's name.
     package var name: String
     /// Distinguishes this topic from deleted topics with the same name.
-    package var id: UInt64
+    package var id: UInt64 = 0
     /// Replicas that each partition should have; 0: one on every member.
-    package var replicationFactor: UInt32
+    package var replicationFactor: UInt32 = 0
     /// The topic's settings.
-    package var settings: TopicSettings
+    package var settings: TopicSettings = TopicSettings()
     /// The partitions, ordered by number.
     package var partitions: [PartitionDescription]
-    /// Creates a description of a topic.
-    package init(
-        name: String, id: UInt64 = 0, replicationFactor: UInt32 = 0, settings: TopicSettings = TopicSettings(),
-        partitions: [PartitionDescription]
-    ) {
-        self.name = name
-        self.id = id
-        self.replicationFactor = replicationFactor
-        self.settings = settings
-        self.partitions = partitions
-    }
 }
 
 /// The metadata that a client needs to route its requests.

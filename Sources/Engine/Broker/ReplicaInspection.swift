@@ -10,20 +10,11 @@ package struct StoredReplicas: Sendable {
         package let topic: String
         package let partition: UInt32
         package let sizeBytes: UInt64
-
-        package init(topic: String, partition: UInt32, sizeBytes: UInt64) {
-            (self.topic, self.partition, self.sizeBytes) = (topic, partition, sizeBytes)
-        }
     }
 
     package let replicas: [Replica]
     /// The size of the data folder's disk, and its free space; nil if they are not known.
     package let diskBytes: (total: UInt64, free: UInt64)?
-
-    package init(replicas: [Replica], diskBytes: (total: UInt64, free: UInt64)?) {
-        self.replicas = replicas
-        self.diskBytes = diskBytes
-    }
 }
 
 /// How far an idempotent producer has written to one partition.

@@ -66,13 +66,6 @@ package struct GroupListing: Hashable, Sendable {
     package var coordinators: [UInt32]
     /// How many coordinators there are; 0: no group was ever made.
     package var coordinatorCount: UInt32
-
-    /// Creates a listing.
-    package init(groups: [GroupDescription], coordinators: [UInt32], coordinatorCount: UInt32) {
-        self.groups = groups
-        self.coordinators = coordinators
-        self.coordinatorCount = coordinatorCount
-    }
 }
 
 /// How far a group is behind.

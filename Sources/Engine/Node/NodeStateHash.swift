@@ -18,25 +18,13 @@ package struct GroupStateHash: Hashable, Sendable {
     package var hash: UInt64
     /// First entry that the hash covers; 0 for the key-value group and the controller, whose hashes are of the state
     /// and not of the log.
-    package var first: UInt64
+    package var first: UInt64 = 0
     /// The hash of the store's own rows: sessions, the revision, leases, deadlines and history; 0 if there are none.
-    package var sessions: UInt64
+    package var sessions: UInt64 = 0
     /// The number of the users' keys.
-    package var keys: UInt64
+    package var keys: UInt64 = 0
     /// The last finished round of a partition whose hash covers cleaned records.
     package var round: CleaningRound.Goal?
-
-    /// Creates the result of a hash request.
-    package init(
-        group: GroupID, applied: UInt64, hash: UInt64, first: UInt64 = 0, sessions: UInt64 = 0, keys: UInt64 = 0
-    ) {
-        self.group = group
-        self.applied = applied
-        self.hash = hash
-        self.first = first
-        self.sessions = sessions
-        self.keys = keys
-    }
 }
 
 /// A node that can be asked for hashes of its state.

@@ -1,6 +1,3 @@
-// The gRPC services over loopback, as a generated client sees them: errors as data, pipelined produce, consuming from
-// every kind of start, following, and the key-value calls.
-import Broker
 import Cluster
 import EtcdFrontEnd
 import Foundation
@@ -16,6 +13,9 @@ import Synchronization
 import TestSupport
 import Testing
 
+// The gRPC services over loopback, as a generated client sees them: errors as data, pipelined produce, consuming from
+// every kind of start, following, and the key-value calls.
+@testable import Broker
 @testable import FrontEndKit
 @testable import GRPCFrontEnd
 @testable import ServerConfig

@@ -4,7 +4,6 @@ import Cluster
 import ConsumerGroups
 import GRPCCore
 import GRPCNIOTransportHTTP2
-import GroupService
 import StrataProtocol
 import SuiteTraits
 import SwiftProtobuf
@@ -12,6 +11,7 @@ import Synchronization
 import Testing
 
 @testable import GRPCFrontEnd
+@testable import GroupService
 @testable import ServerConfig
 
 /// One coordinator without a log or transactions; the only topic is `events`, with two partitions.

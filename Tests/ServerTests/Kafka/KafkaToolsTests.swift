@@ -1,11 +1,11 @@
 // What tools are told: roles as bindings, the sizes of replicas, a member's host and the cluster's id.
 import AccessControl
-import Broker
 import FrontEndKit
 import KafkaProtocol
 import SuiteTraits
 import Testing
 
+@testable import Broker
 @testable import KafkaFrontEnd
 
 @Suite(.shared) struct KafkaToolsTests {

@@ -5,11 +5,11 @@ import Broker
 import Cluster
 import Dispatch
 import Storage
-import StrataNode
 import Synchronization
 
 @testable import FrontEndKit
 @testable import KeyValue
+@testable import StrataNode
 
 /// A store that has no revisions, and refuses what needs them.
 protocol PlainKeysOnly: KeyValueBatchService {}

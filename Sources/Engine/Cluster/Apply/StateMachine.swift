@@ -32,13 +32,6 @@ package struct LogPlace: Hashable, Sendable {
     package var term: Term
     /// The offset of the command's first record, in logs that hold records.
     package var baseOffset: UInt64
-
-    /// The place of an entry that is about to be proposed.
-    package init(index: LogIndex, term: Term, baseOffset: UInt64) {
-        self.index = index
-        self.term = term
-        self.baseOffset = baseOffset
-    }
 }
 
 /// A state machine's decision about a command that the leader is about to propose.

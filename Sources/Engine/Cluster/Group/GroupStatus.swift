@@ -18,24 +18,9 @@ package struct GroupStatus: Hashable, Sendable {
     /// The oldest entry that the log still holds. A follower that needs an earlier one gets a snapshot.
     package var firstIndex: LogIndex
     /// Bytes of entries held in memory.
-    package var tailBytes: Int
+    package var tailBytes: Int = 0
     /// Whether the replica has been behind its leader for so long that other nodes should serve its readers.
     package var isBehind: Bool = false
     /// Whether the replica's files are damaged, and it waits to be rebuilt.
     package var isDamaged: Bool = false
-
-    /// Creates a status from its fields.
-    package init(
-        role: Role, term: Term, leader: NodeID?, commitIndex: LogIndex, appliedIndex: LogIndex, lastIndex: LogIndex,
-        firstIndex: LogIndex, tailBytes: Int = 0
-    ) {
-        self.role = role
-        self.term = term
-        self.leader = leader
-        self.commitIndex = commitIndex
-        self.appliedIndex = appliedIndex
-        self.lastIndex = lastIndex
-        self.firstIndex = firstIndex
-        self.tailBytes = tailBytes
-    }
 }

@@ -13,14 +13,6 @@ package struct GroupOutage: Hashable, Sendable {
     package var reason: String
     /// Whether the node tries to reopen the group by itself.
     package var isRetried: Bool
-
-    /// Creates the description of an outage.
-    package init(group: GroupID, name: String, reason: String, isRetried: Bool) {
-        self.group = group
-        self.name = name
-        self.reason = reason
-        self.isRetried = isRetried
-    }
 }
 
 /// The part of a node that a failure affects.

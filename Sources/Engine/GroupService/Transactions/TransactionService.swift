@@ -31,14 +31,6 @@ package struct TransactionDescription: Hashable, Sendable {
     package let ageMs: UInt64?
     /// Sorted; empty in a listing. A group's coordinator is a partition of the internal topic.
     package let partitions: [NamedPartition]
-
-    package init(
-        producer: TransactionalProducer, state: TransactionState, timeoutMs: Int32, ageMs: UInt64?,
-        partitions: [NamedPartition]
-    ) {
-        (self.producer, self.state, self.timeoutMs) = (producer, state, timeoutMs)
-        (self.ageMs, self.partitions) = (ageMs, partitions)
-    }
 }
 
 /// The transactional ids of the coordinators that one node leads.
@@ -49,10 +41,6 @@ package struct TransactionListing: Hashable, Sendable {
     package let coordinators: [UInt32]
     /// 0 if the cluster has no coordinators yet.
     package let coordinatorCount: UInt32
-
-    package init(transactions: [TransactionDescription], coordinators: [UInt32], coordinatorCount: UInt32) {
-        (self.transactions, self.coordinators, self.coordinatorCount) = (transactions, coordinators, coordinatorCount)
-    }
 }
 
 /// A group's offsets, and the partitions for which an unfinished transaction holds a newer one.

@@ -4,13 +4,8 @@ package import Cluster
 
 /// The keys that a request may reveal and change, in whatever database.
 package struct KeyAccesses: Hashable, Sendable {
-    package var read: [KeyRange]
-    package var written: [KeyRange]
-
-    package init(read: [KeyRange] = [], written: [KeyRange] = []) {
-        self.read = read
-        self.written = written
-    }
+    package var read: [KeyRange] = []
+    package var written: [KeyRange] = []
 }
 
 extension KeyspaceRequest {

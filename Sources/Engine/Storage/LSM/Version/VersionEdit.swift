@@ -109,10 +109,6 @@ struct ManifestState: Hashable {
     /// In order of addition.
     var tables: [TableMetadata] = []
 
-    init(store: UInt64) {
-        self.store = store
-    }
-
     mutating func apply(_ edit: VersionEdit) {
         if let format = edit.format { store = format.store }
         nextNumber = max(nextNumber, edit.nextNumber ?? 0)
