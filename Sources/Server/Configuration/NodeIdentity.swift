@@ -9,7 +9,7 @@ import Synchronization
 import UserInput
 
 /// The content of `node/node.json`.
-package struct NodeIdentity: Codable, Hashable {
+package struct NodeIdentity: ChecksummedDocument, Hashable {
     package static let formatVersion = 2
     /// The size limit of `node.json` and `starts.json`; a larger file counts as damaged. They grow by a few hundred
     /// bytes with each member that the cluster ever had.
@@ -60,19 +60,6 @@ package struct NodeIdentity: Codable, Hashable {
     package var keepsRegistry: Bool?
     /// Covers all other fields, so that damage can't yield another identity. Nil if an older version wrote the file.
     package var checksum: String?
-
-    /// FNV-1a over the other fields, as they are written.
-    package func expectedChecksum() throws -> String {
-        var other = self
-        other.checksum = nil
-        return String(fnv1a(try other.encoded()), radix: 16)
-    }
-
-    package func encoded() throws -> [UInt8] {
-        let encoder = JSONEncoder()
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys]
-        return Array(try encoder.encode(self))
-    }
 
     /// Whether the members' names and Raft IDs are unique, and no ID is 0.
     var isConsistent: Bool {

@@ -118,16 +118,7 @@ package final class PartitionSnapshots: SnapshotStore {
     private func exclusively<Value: Sendable>(
         _ body: () throws(SnapshotFailure) -> Value
     ) throws(SnapshotFailure) -> Value {
-        var outcome: Result<Value, SnapshotFailure>?
-        files.withLock { _ in
-            do throws(SnapshotFailure) {
-                outcome = .success(try body())
-            } catch {
-                outcome = .failure(error)
-            }
-        }
-        guard let outcome else { preconditionFailure("the body above always leaves an outcome") }
-        return try outcome.get()
+        try files.withLock { (_) throws(SnapshotFailure) in try body() }
     }
 
     /// Returns the table for all applied entries, loading it first if needed.
