@@ -107,12 +107,7 @@ package struct RecordBatch: Sendable {
     ///
     /// The builder stays usable, so the same records can be encoded again with another sequence.
     /// - Complexity: O(bytes), one pass of CRC-32C and one of the codec.
-    package func encoded(producer: Producer, codec: RecordCodec) -> [UInt8] {
-        encoded(producer: producer, codec: codec, isTransactional: false)
-    }
-
-    /// Like `encoded(producer:codec:)`, for a batch that may belong to its producer's transaction.
-    package func encoded(producer: Producer, codec: RecordCodec, isTransactional: Bool) -> [UInt8] {
+    package func encoded(producer: Producer, codec: RecordCodec, isTransactional: Bool = false) -> [UInt8] {
         precondition(count > 0, "a record batch needs at least one record")
         let compressed = bytes.withUnsafeBytes { raw in
             codec.compressed(

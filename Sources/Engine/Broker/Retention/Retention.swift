@@ -50,12 +50,9 @@ package final class Retention: Sendable {
     /// - Parameters:
     ///   - now: monotonic nanoseconds.
     ///   - time: milliseconds since 1970.
-    package func poll(now: UInt64, time: Int64) { poll(now: now, time: time, isAgreed: true) }
-
-    /// - Parameters:
     ///   - isAgreed: whether a majority has this time. If not, only the limits of size apply.
     ///   - disk: for the warning that topics fill it.
-    func poll(now: UInt64, time: Int64, isAgreed: Bool, disk: DiskWatermark? = nil) {
+    package func poll(now: UInt64, time: Int64, isAgreed: Bool = true, disk: DiskWatermark? = nil) {
         let isDue = state.withLock { state in
             guard now >= state.nextCheck else { return false }
             state.nextCheck = now + Self.interval

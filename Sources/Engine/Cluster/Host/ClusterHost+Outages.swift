@@ -19,16 +19,10 @@ extension ClusterHost {
     ///   - reason: a message that says what happened and what to do.
     ///   - retry: called later on the host's thread; nil means no retry. It opens the group on another thread, then
     ///     calls ``addGroup(_:log:hardStateFile:hardState:history:machine:durability:)`` or this method.
+    ///   - closed: set for a replica whose files can't be opened. It asks its peers for a rebuild.
     package func setUnavailable(
-        _ id: GroupID, named name: String? = nil, because reason: String, retry: (@Sendable () -> Void)? = nil
-    ) {
-        setUnavailable(id, named: name, because: reason, retry: retry, closed: nil)
-    }
-
-    /// - Parameter closed: set for a replica whose files can't be opened. It asks its peers for a rebuild.
-    package func setUnavailable(
-        _ id: GroupID, named name: String?, because reason: String, retry: (@Sendable () -> Void)?,
-        closed: ClosedReplica?
+        _ id: GroupID, named name: String? = nil, because reason: String, retry: (@Sendable () -> Void)? = nil,
+        closed: ClosedReplica? = nil
     ) {
         let outage = GroupOutage(
             group: id, name: name ?? groups.outages.outage(of: id)?.name ?? context.callbacks.nameOfGroup(id),

@@ -81,21 +81,12 @@ package struct ClusterRestore {
     ///   - member: the node that will own the folder.
     ///   - clusterID: the new cluster's id. It must differ from the old one, so that old and new nodes never connect.
     ///   - controller: the old controller's state.
+    ///   - unixMilliseconds: the time of the restore, which decides where the counters go on.
+    ///   - isBackup: whether the records come from a backup, and so begin to age again at this time.
     ///   - fileSystem: holds the backup and the data folder.
     package init(
         directory: String, member: Member, clusterID: String, controller: ControllerSnapshot,
-        fileSystem: any FileSystem
-    ) {
-        self.init(
-            directory: directory, member: member, clusterID: clusterID, controller: controller,
-            unixMilliseconds: WallClock.unixMilliseconds(), fileSystem: fileSystem)
-    }
-
-    /// Prepares a restore at a given time, which decides where the counters go on.
-    /// - Parameter isBackup: whether the records come from a backup, and so begin to age again at this time.
-    package init(
-        directory: String, member: Member, clusterID: String, controller: ControllerSnapshot, unixMilliseconds: Int64,
-        isBackup: Bool = true, fileSystem: any FileSystem
+        unixMilliseconds: Int64 = WallClock.unixMilliseconds(), isBackup: Bool = true, fileSystem: any FileSystem
     ) {
         self.directory = directory
         self.member = member
