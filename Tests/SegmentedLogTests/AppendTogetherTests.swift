@@ -46,7 +46,7 @@ import Testing
             for log in logs { try log.sync() }
             for (log, model) in zip(try Self.open(folder, files), models) {
                 #expect(try LogModel.readAll(log, maxBytes: .max) == model.frames)
-                #expect(log.recovery.tornBytesCut == 0)
+                #expect(log.recovery.tornTail == nil)
             }
         }
     }

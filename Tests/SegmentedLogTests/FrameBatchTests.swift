@@ -12,7 +12,6 @@ import Testing
         #expect(copy.positions == batch.positions)
         for (position, frame) in model.frames.enumerated() {
             #expect(Array(copy.payload(position)) == frame.payload)
-            #expect(copy.withPayload(position) { Array($0) } == frame.payload)
         }
         #expect(try FrameBatch(validating: []).isEmpty)
     }

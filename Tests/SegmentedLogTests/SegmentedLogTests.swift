@@ -37,7 +37,7 @@ import Testing
 
             let again = try SegmentedLog.open(directory: folder, fileSystem: files, options: Self.smallOptions())
             #expect(again.recovery.segmentCount > 3)
-            #expect(again.recovery.tornBytesCut == 0)
+            #expect(again.recovery.tornTail == nil)
             #expect(again.recovery.lastIndex == model.lastIndex)
             #expect(again.recovery.nextOffset == model.nextOffset)
             #expect(again.durableIndex == model.lastIndex)
@@ -177,7 +177,7 @@ import Testing
                 try log.append(model.grow(frames: 2, seed: UInt64(seed)), durability: .power)
                 if seed % 50 == 0 {
                     let again = try SegmentedLog.open(directory: folder, fileSystem: files, options: options)
-                    #expect(again.recovery.tornBytesCut == 0)
+                    #expect(again.recovery.tornTail == nil)
                     try model.check(again)
                 }
             }

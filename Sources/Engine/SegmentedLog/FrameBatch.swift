@@ -228,18 +228,10 @@ public struct FrameBatch: Sendable {
         table?.headers.partitioningIndex { $0.index >= index } ?? (firstIndex < index ? count : 0)
     }
 
-    private func payloadRange(_ position: Int) -> Range<Int> {
-        let begin = start(position) + FrameHeader.byteCount
-        return begin..<begin + Int(header(position).payloadCount)
-    }
-
     /// Payload of the frame at a position in ``headers``.
-    public func payload(_ position: Int) -> ArraySlice<UInt8> { bytes[payloadRange(position)] }
-
-    /// Calls `body` with the payload's bytes, which are valid only inside the call.
-    public func withPayload<Result>(_ position: Int, _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
-        let range = payloadRange(position)
-        return bytes.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
+    public func payload(_ position: Int) -> ArraySlice<UInt8> {
+        let begin = start(position) + FrameHeader.byteCount
+        return bytes[begin..<begin + Int(header(position).payloadCount)]
     }
 
     /// The frames with `from <= index <= through`, copied.

@@ -68,8 +68,6 @@ public final class SegmentedLog: Sendable {
         public internal(set) var byteCount: UInt64 = 0
         /// The torn write that was cut off the end; nil if the end was intact.
         public internal(set) var tornTail: TornTail?
-        /// Bytes of an interrupted write that were cut off the end.
-        public var tornBytesCut: UInt64 { tornTail?.byteCount ?? 0 }
     }
 
     /// Bytes that opening cut off the end of a log as an interrupted write.

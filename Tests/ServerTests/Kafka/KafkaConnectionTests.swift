@@ -130,7 +130,7 @@ private struct Client {
         try client.produce(0..<4)
         #expect(stage.count == 4)
         stage.reply(3).send(.init())
-        stage.reply(1).sendNothing()
+        stage.reply(1).send(answer: KafkaAnswer())
         #expect(try client.answeredIDs() == [])
         stage.reply(0).send(.init())
         #expect(try client.answeredIDs() == [0])
@@ -212,7 +212,7 @@ private struct Client {
         client.channel.pipeline.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         for number in 0..<count {
             try #require(stage.count > number)
-            stage.reply(number).sendNothing()
+            stage.reply(number).send(answer: KafkaAnswer())
             client.channel.embeddedEventLoop.run()
         }
         #expect(!client.channel.isActive)
@@ -276,7 +276,7 @@ private struct Client {
         var answer = try #require(client.answers().first)
         answer.moveReaderIndex(forwardBy: 4)
         #expect(try KafkaFrame.readResponse(to: ProduceRequest.self, version: 3, from: answer).throttleTimeMs > 0)
-        stage.reply(1).sendNothing()
+        stage.reply(1).send(answer: KafkaAnswer())
         client.wait(seconds: 150)
         #expect(client.channel.isActive)
         seconds.value.withLock { $0 += 1 }

@@ -77,14 +77,6 @@ public final class HashLogStore: KeyValueStore {
     /// Bytes of memory that the index takes.
     public var indexBytes: Int { log.state.withLock { $0.index.memoryBytes } }
 
-    /// The number of data files, and the share of their bytes that is dead.
-    public var occupancy: (files: Int, deadShare: Double) {
-        let files = log.state.withLock { $0.files.all }
-        let all = files.reduce(0) { $0 + $1.bytes }
-        let live = files.reduce(0) { $0 + $1.liveBytes }
-        return (files.count, all == 0 ? 0 : Double(all - live) / Double(all))
-    }
-
     /// The current memory use of the key index and the write buffer.
     public var memory: StoreMemory { summary(\.memory, or: { $0.memory }) }
 

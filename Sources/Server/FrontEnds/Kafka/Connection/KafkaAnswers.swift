@@ -28,9 +28,6 @@ struct KafkaReply<Request: KafkaRequest>: @unchecked Sendable {
 
     func send(answer: consuming KafkaAnswer) { connection.accept(answer, to: context) }
 
-    /// Ends a request whose client expects no response.
-    func sendNothing() { send(answer: KafkaAnswer()) }
-
     /// - Parameter repeatRequest: set if a large answer may be dropped and made again.
     func send(_ response: Request.Response, repeatRequest: (@Sendable () async -> Request.Response)? = nil) {
         send(answer: .encoded { try answer(with: response, repeatRequest) })
