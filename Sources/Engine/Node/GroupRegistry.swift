@@ -128,15 +128,12 @@ package final class GroupRegistry: Sendable {
     /// `"SGR1" | u32 count | (u32 length | UTF-8) each, ascending | CRC-32C of everything before`.
     private static func encode(_ names: Set<String>) -> [UInt8] {
         var bytes = magic
-        func put(_ value: UInt32) {
-            withUnsafeBytes(of: value.littleEndian) { bytes.append(contentsOf: $0) }
-        }
-        put(UInt32(names.count))
+        bytes.append(littleEndian: UInt32(names.count))
         for name in names.sorted() {
-            put(UInt32(name.utf8.count))
+            bytes.append(littleEndian: UInt32(name.utf8.count))
             bytes.append(contentsOf: name.utf8)
         }
-        put(bytes[...].checksum())
+        bytes.append(littleEndian: bytes[...].checksum())
         return bytes
     }
 

@@ -96,29 +96,26 @@ extension SegmentIndex {
     func encoded(logBytes: UInt64, end: LogEnd) -> [UInt8] {
         var bytes: [UInt8] = []
         bytes.reserveCapacity(Self.headerBytes + entries.count * Self.entryBytes + Self.footerBytes)
-        func put<Value: FixedWidthInteger>(_ value: Value) {
-            withUnsafeBytes(of: value.littleEndian) { bytes.append(contentsOf: $0) }
-        }
-        put(Self.magic)
-        put(Self.version)
-        put(UInt16(Self.entryBytes))
-        put(head.nextOffset)
-        put(head.lastIndex)
-        put(head.lastTerm)
+        bytes.append(littleEndian: Self.magic)
+        bytes.append(littleEndian: Self.version)
+        bytes.append(littleEndian: UInt16(Self.entryBytes))
+        bytes.append(littleEndian: head.nextOffset)
+        bytes.append(littleEndian: head.lastIndex)
+        bytes.append(littleEndian: head.lastTerm)
         for entry in entries {
-            put(entry.offset)
-            put(entry.index)
-            put(entry.position)
-            put(UInt32(entry.kind.rawValue))
-            put(entry.term)
+            bytes.append(littleEndian: entry.offset)
+            bytes.append(littleEndian: entry.index)
+            bytes.append(littleEndian: entry.position)
+            bytes.append(littleEndian: UInt32(entry.kind.rawValue))
+            bytes.append(littleEndian: entry.term)
         }
-        put(UInt64(entries.count))
-        put(logBytes)
-        put(end.nextOffset)
-        put(end.lastIndex)
-        put(end.lastTerm)
-        put(UInt32(0))
-        put(bytes[...].checksum())
+        bytes.append(littleEndian: UInt64(entries.count))
+        bytes.append(littleEndian: logBytes)
+        bytes.append(littleEndian: end.nextOffset)
+        bytes.append(littleEndian: end.lastIndex)
+        bytes.append(littleEndian: end.lastTerm)
+        bytes.append(littleEndian: UInt32(0))
+        bytes.append(littleEndian: bytes[...].checksum())
         return bytes
     }
 

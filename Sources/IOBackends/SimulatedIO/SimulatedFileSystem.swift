@@ -32,16 +32,7 @@ final class SharedDisk: Sendable {
     func use<Result: Sendable>(
         _ body: (inout SimulatedDisk) throws(FileIOError) -> Result
     ) throws(FileIOError) -> Result {
-        var outcome: Swift.Result<Result, FileIOError>?
-        state.withLock { disk in
-            do throws(FileIOError) {
-                outcome = .success(try body(&disk))
-            } catch {
-                outcome = .failure(error)
-            }
-        }
-        guard let outcome else { preconditionFailure("the body above always leaves an outcome") }
-        return try outcome.get()
+        try state.withLock { (disk) throws(FileIOError) in try body(&disk) }
     }
 }
 

@@ -57,11 +57,7 @@ package struct JSONReader {
 
     package static func read(_ bytes: [UInt8], valuesMax: Int = .max) throws(JSONFailure) -> JSONValue {
         let result: Result<JSONValue, JSONFailure> = bytes.withUnsafeBytes { buffer in
-            do throws(JSONFailure) {
-                return .success(try read(buffer, valuesMax: valuesMax))
-            } catch {
-                return .failure(error)
-            }
+            Result { () throws(JSONFailure) in try read(buffer, valuesMax: valuesMax) }
         }
         return try result.get()
     }

@@ -174,15 +174,12 @@ final class IncomingFiles: Sendable {
     /// Writes a chunk; the last one of a file makes it durable. Chunks may overtake each other. Returns its bytes.
     func write(_ chunk: SnapshotChunk) throws(SnapshotFailure) -> Int {
         let body = { (staging: inout StagingBuffer) -> Result<Void, SnapshotFailure> in
-            do throws(SnapshotFailure) {
+            Result { () throws(SnapshotFailure) in
                 let (checksum, bytes, blocks) = staging.ready(chunk.bytes)
                 guard checksum == chunk.checksum else {
                     throw SnapshotFailure("a chunk of a snapshot was damaged on its way")
                 }
                 try self.guarded { () throws(FileIOError) in try self.write(chunk, bytes, blocks) }
-                return .success(())
-            } catch {
-                return .failure(error)
             }
         }
         var result: Result<Void, SnapshotFailure>?

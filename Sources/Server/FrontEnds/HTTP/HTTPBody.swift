@@ -72,10 +72,8 @@ package struct HTTPBody {
         }
         let read: Result<JSONValue, JSONFailure> = body.withUnsafeReadableBytes { bytes in
             if isOptional, bytes.isEmpty { return .success(.object([])) }
-            do throws(JSONFailure) {
-                return .success(try JSONReader.read(.init(rebasing: bytes[markBytes...]), valuesMax: valuesMax))
-            } catch {
-                return .failure(error)
+            return Result { () throws(JSONFailure) in
+                try JSONReader.read(.init(rebasing: bytes[markBytes...]), valuesMax: valuesMax)
             }
         }
         let document = try read.mapError { Self.problem($0, example: example) }.get()
