@@ -30,27 +30,19 @@ package struct AccessSettings: Sendable {
     package var bootstrapFile: String?
     /// Nil: no audit log.
     package var auditFile: String?
-    package var nodeRate: Rate
+    package var nodeRate = Rate()
     package var clientRate: Rate
     package var userRate: Rate
     /// 0: no limit.
-    package var userConnectionsMax: Int
+    package var userConnectionsMax = 0
     /// The domain names, in lower case, that `Host` may hold besides local ones; nil for any. A node takes them from
     /// ``ServerConfiguration/acceptedHostNames`` once its addresses are settled.
     package var hostNames: Set<String>?
 
-    package init(
-        mode: AuthMode = .off, bootstrapFile: String? = nil, auditFile: String? = nil, nodeRate: Rate = Rate(),
-        clientRate: Rate = Rate(), userRate: Rate = Rate(), userConnectionsMax: Int = 0, hostNames: Set<String>? = nil
-    ) {
+    package init(mode: AuthMode = .off, clientRate: Rate = Rate(), userRate: Rate = Rate()) {
         self.mode = mode
-        self.bootstrapFile = bootstrapFile
-        self.auditFile = auditFile
-        self.nodeRate = nodeRate
         self.clientRate = clientRate
         self.userRate = userRate
-        self.userConnectionsMax = userConnectionsMax
-        self.hostNames = hostNames
     }
 }
 
