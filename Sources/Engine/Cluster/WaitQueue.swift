@@ -202,7 +202,8 @@ struct WaitQueue {
             guard let waiter = lines[place].waiter(newest: isDoubtful) else { continue }
             if rank == .brief, level.fits(waiter.bytes, of: rank) { return lines[place].pop(newest: false) }
             guard still < Self.closingTime, place < worst || isDoubtful && waiter.isLate else { continue }
-            let reserve = level.limitBytes / Self.reserveShares / 100 * (isDoubtful ? percent : 100)
+            let open = isDoubtful ? max(percent, place < worst ? 50 : 0) : 100
+            let reserve = level.limitBytes / Self.reserveShares / 100 * open
             if level.usedBytes + waiter.bytes <= level.limitBytes + reserve {
                 return lines[place].pop(newest: isDoubtful)
             }
