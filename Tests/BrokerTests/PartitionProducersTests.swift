@@ -238,6 +238,22 @@ import Testing
         if case .propose = node.admit(first, timestamp: 2) {} else { Issue.record("a newer batch is no retry") }
     }
 
+    @Test(arguments: [false, true]) func aJoinedRunRefusesTheRetryOfALaterBatch(logIsEmpty: Bool) throws {
+        let node = try Node(SimulatedFileSystem(seed: 10))
+        for sequence in 0...1 { try node.write(Self.batch(100_001, sequence)) }
+        for round in 1...3 as ClosedRange<Int64> { try node.crowd(from: round * 100_000) }
+        _ = try node.log.beginSegment()
+        if !logIsEmpty { try node.write(RecordBatch.Producer()) }
+        try node.log.trim(before: node.log.lastIndex + (logIsEmpty ? 1 : 0))
+        try #require(node.log.firstOffset > 1 && (node.log.firstOffset == node.log.nextOffset) == logIsEmpty)
+        try #require(node.partition.trace(ofEvicted: 100_001)?.isExact == false)
+        if case .refuse(.invalid(.forgottenProducer, _)) = node.admit(Self.batch(100_001, 1), timestamp: 2) {
+        } else {
+            Issue.record("the retry is refused, whatever its timestamp")
+        }
+        if case .propose = node.admit(Self.batch(100_001, 2)) {} else { Issue.record("the next batch is welcome") }
+    }
+
     @Test func belowItsFeatureLevelTheFileHasNoEvictedProducers() throws {
         let fileSystem = SimulatedFileSystem(seed: 6)
         let node = try Node(fileSystem, level: FeatureLevel.evictedProducers - 1)

@@ -102,7 +102,7 @@ final class ProducerSearches: Sendable {
             guard end > bottom else {
                 guard found.isEmpty ? first > offsets.lowerBound : first > 0 else { return verdict }
                 guard found.isEmpty else { return .forgotten(question.producer) }
-                if !question.trace.isExact, try isNewerThanRemoved(question.timestamp) { return .write }
+                if !question.trace.isExact, try looksLikeFirstBatch(question) { return .write }
                 return question.trace.verdict(for: question.producer, count: question.count)
             }
             do throws(SegmentedLogError) {
@@ -121,8 +121,10 @@ final class ProducerSearches: Sendable {
         }
     }
 
-    /// Whether a batch is newer than the log's first one, or the log is empty. It is then no retry of a removed batch.
-    private func isNewerThanRemoved(_ timestamp: Int64) throws(SegmentedLogError) -> Bool {
+    /// Whether a batch has sequence 0, and is newer than the log's first one if there is any. A joined run also covers
+    /// producers that never wrote, whose first batch must pass. The retry of a removed first batch can look the same.
+    private func looksLikeFirstBatch(_ question: Question) throws(SegmentedLogError) -> Bool {
+        guard question.producer.baseSequence == 0 else { return false }
         let first = log.firstOffset
         var oldest: Int64?
         guard first < log.nextOffset else { return true }
@@ -130,7 +132,7 @@ final class ProducerSearches: Sendable {
             _, head in
             oldest = RecordBatchView.maxTimestamp(ofHead: head)
         }
-        return oldest.map { $0 < timestamp } ?? false
+        return oldest.map { $0 < question.timestamp } ?? false
     }
 
     /// A producer's last batches in a range, and where the range's first batch starts.
