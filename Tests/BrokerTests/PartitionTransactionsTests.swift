@@ -202,6 +202,18 @@ import Testing
         #expect(ProducerTable(encoded: table.encoded(for: .firstPartition), for: .firstPartition) == table)
     }
 
+    /// The table has no marker of the producer, as after the markers of many others.
+    @Test func aRepeatedMarkerDoesNotEndATransactionThatStaysOpen() throws {
+        let node = try Node(SimulatedFileSystem(seed: 1))
+        try node.write([], batch(1))
+        _ = try node.partition.readOffsets()
+        for id in 1...2 as ClosedRange<Int64> { node.grant(id, number: 2) }
+        for _ in 0..<3 { node.partition.withGrants { $0.sweep(beside: $1) } }
+        #expect(node.admit(marker(1, 1, commits: true)) == "done")
+        #expect(node.admit(marker(1, 2, commits: false)) == "propose")
+        #expect(node.admit(batch(2)) == "again", "an unused grant is forgotten")
+    }
+
     @Test func onlyANodeMayWriteAMarker() throws {
         let bytes = marker(1, 2, commits: true, cut: 3)
         let view = try RecordBatchView(validating: bytes)

@@ -41,9 +41,11 @@ struct TransactionGrants {
 
     mutating func remove(_ producerID: Int64) { grants[producerID] = nil }
 
-    /// Forgets the grants that the last sweep has seen. Their transactions are in the table, or can ask again.
-    mutating func sweep() {
+    /// Forgets the grants that the last sweep has seen, whose producers can ask again. That of an open transaction
+    /// stays: the table lacks its number, which tells its marker from a repeated one.
+    mutating func sweep(beside table: TransactionTable?) {
         guard !grants.isEmpty else { return }
+        for id in (table?.open ?? [:]).keys { grants[id]?.isOld = false }
         grants = grants.compactMapValues { $0.isOld ? nil : Grant(epoch: $0.epoch, number: $0.number, isOld: true) }
     }
 

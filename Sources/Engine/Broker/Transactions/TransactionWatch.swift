@@ -47,7 +47,7 @@ final class TransactionWatch: Sendable {
         var seen: [Key: UInt64] = [:]
         for partition in topics.partitions {
             let (open, cuts, announcedTerm) = partition.withGrants { grants, table in
-                grants.sweep()
+                grants.sweep(beside: table)
                 let cuts = table?.cuts.map(\.number).filter { $0 > grants.endedCut }
                 return (table.map { Array($0.open.values) } ?? [], cuts ?? [], grants.announcedTerm)
             }
