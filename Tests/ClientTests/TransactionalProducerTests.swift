@@ -16,6 +16,7 @@ private final class FakeTransactions: Strata_V1_Transactions.SimpleServiceProtoc
     /// Each ends the stream of the next step, in place of its answer.
     let breaks: Mutex<[RPCError]> = Mutex([])
     let streamCount: Mutex<Int> = Mutex(0)
+    let listing: Mutex<Strata_V1_ListTransactionsResponse> = Mutex(.init())
     private let log: Mutex<[String]> = Mutex([])
 
     var calls: [String] { log.withLock { $0 } }
@@ -80,7 +81,7 @@ private final class FakeTransactions: Strata_V1_Transactions.SimpleServiceProtoc
     func listTransactions(
         request: Strata_V1_ListTransactionsRequest, context: ServerContext
     ) -> Strata_V1_ListTransactionsResponse {
-        .init()
+        listing.withLock { $0 }
     }
 
     func describeTransaction(
@@ -143,6 +144,26 @@ private final class FakeTransactions: Strata_V1_Transactions.SimpleServiceProtoc
             #expect(value == 5)
             #expect(coordinator.calls == ["init", "add", "commit", "add", "commit"])
             #expect(Self.numbers(cluster) == [[0, 0], [0, 1]])
+        }
+    }
+
+    @Test func aPartOfTheListServesOnlyForUnfinishedTransactions() async throws {
+        try await withProducer { _, _, client in
+            coordinator.listing.withLock { listing in
+                (listing.coordinators, listing.coordinatorCount) = ([0], 1)
+                listing.transactions = [
+                    .with { $0.producer.transactionalID = "idle" },
+                    .with { ($0.producer.transactionalID, $0.ageMs) = ("open", 5) },
+                ]
+            }
+            let all = try await client.listTransactions()
+            #expect(all.map(\.id) == ["idle", "open"])
+            coordinator.listing.withLock { $0.error.code = .groupErrorPolicyViolation }
+            await #expect(throws: ClientError.self) { try await client.listTransactions() }
+            let unfinished = try await client.listTransactions(onlyUnfinished: true)
+            #expect(unfinished.map(\.id) == ["open"])
+            coordinator.listing.withLock { $0 = .with { $0.error.code = .groupErrorPolicyViolation } }
+            await #expect(throws: ClientError.self) { try await client.listTransactions(onlyUnfinished: true) }
         }
     }
 

@@ -196,8 +196,9 @@ extension StrataClient {
     }
 
     /// Asks one server after another until every coordinator has answered. The newest answer is the last.
+    /// - Parameter takesPart: accepts a refusal that comes with a part of the list.
     func askAllCoordinators<Listing: CoordinatorListing>(
-        _ request: some Message, _ method: MethodDescriptor
+        _ request: some Message, _ method: MethodDescriptor, takesPart: Bool = false
     ) async throws(ClientError) -> [Listing] {
         let deadline = newDeadline
         var listings: [Listing] = []
@@ -213,7 +214,7 @@ extension StrataClient {
                     $0.hasError ? $0.error : nil
                 }
             }
-            if listing.hasError { throw ClientError(listing.error) }
+            if listing.hasError, !takesPart || listing.coordinatorCount == 0 { throw ClientError(listing.error) }
             listings.removeAll { $0.coordinators == listing.coordinators }
             listings.append(listing)
             answered.formUnion(listing.coordinators)

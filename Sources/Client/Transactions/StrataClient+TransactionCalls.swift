@@ -26,12 +26,19 @@ extension StrataClient {
     private typealias Method = Strata_V1_Transactions.Method
 
     /// Lists the transactional ids that the user may see, sorted by id.
-    /// - Throws: ``ClientError/Code/unavailable`` if a coordinator can't be reached in time.
+    /// - Throws: ``ClientError/Code/unavailable`` if a coordinator can't be reached in time. Also fails if a
+    ///   coordinator has more than 20,000 idle ids on its disk.
     public func listTransactions() async throws(ClientError) -> [TransactionInfo] {
+        try await listTransactions(onlyUnfinished: false)
+    }
+
+    /// - Parameter onlyUnfinished: lists only the ids whose transaction is open or ending, however many are idle.
+    package func listTransactions(onlyUnfinished: Bool) async throws(ClientError) -> [TransactionInfo] {
         let listings: [Strata_V1_ListTransactionsResponse] = try await askAllCoordinators(
-            Strata_V1_ListTransactionsRequest(), Method.ListTransactions.descriptor)
+            Strata_V1_ListTransactionsRequest(), Method.ListTransactions.descriptor, takesPart: onlyUnfinished)
         let found = listings.flatMap(\.transactions).map { (Array($0.producer.transactionalID.utf8), $0) }
-        return Dictionary(found) { $1 }.values.map { TransactionInfo($0) }.sorted { $0.id < $1.id }
+        return Dictionary(found) { $1 }.values.filter { !onlyUnfinished || $0.hasAgeMs }
+            .map { TransactionInfo($0) }.sorted { $0.id < $1.id }
     }
 
     /// Describes a transactional id, with the partitions of its transaction.

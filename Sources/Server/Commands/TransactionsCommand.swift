@@ -20,7 +20,7 @@ package struct TransactionsCommand: AsyncParsableCommand {
 
     struct List: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Prints the recent transactional ids, with the state and the age of their transactions.")
+            abstract: "Prints all transactional ids, with the state and the age of their transactions.")
         @Flag(help: "Only the ids whose transaction is open or ending, the oldest first.")
         var open: Bool = false
         @Option(help: "text for a table, or json for one object a line.")
@@ -28,8 +28,8 @@ package struct TransactionsCommand: AsyncParsableCommand {
         @OptionGroup var broker: BrokerOptions
 
         func run() async throws {
-            let all = try await broker.withClient { try await $0.listTransactions() }
-            let shown = open ? all.filter { $0.age != nil }.sorted { $0.age ?? .zero > $1.age ?? .zero } : all
+            let all = try await broker.withClient { try await $0.listTransactions(onlyUnfinished: open) }
+            let shown = open ? all.sorted { $0.age ?? .zero > $1.age ?? .zero } : all
             guard format == .json else { return StandardOutput.write(table(of: shown)) }
             for transaction in shown { write(json(of: transaction)) }
         }

@@ -135,7 +135,9 @@ final class TransactionLedger: Sendable {
     }
 
     private func openTransactions(_ client: StrataClient) async throws -> [String] {
-        let atCoordinators = try await client.listTransactions().filter { $0.id.hasSuffix(topics[0]) && $0.age != nil }
+        let atCoordinators = try await client.listTransactions(onlyUnfinished: true).filter {
+            $0.id.hasSuffix(topics[0])
+        }
         let inPartitions = try await client.firstOpenOffsets(of: topics)
         return atCoordinators.map { "\($0.id) is \($0.state)" }
             + inPartitions.map { "\($0.topic)-\($0.partition) has an open transaction from offset \($0.offset)" }

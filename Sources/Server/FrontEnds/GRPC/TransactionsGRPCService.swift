@@ -80,8 +80,15 @@ package struct TransactionsGRPCService: Strata_V1_Transactions.SimpleServiceProt
         request: Strata_V1_ListTransactionsRequest, context: ServerContext
     ) async throws -> Strata_V1_ListTransactionsResponse {
         let grants = try Caller.ofCall.currentGrants()
-        let result = await transactions.call(.read) { $0.listTransactions(where: nil, completion: $1) }
+        let whole = await transactions.call(.read) { $0.listTransactions(where: { _ in true }, completion: $1) }
+        var result = whole
+        // The request has no filter. So the refusal of too many ids comes with those in memory, for a client that wants
+        // only the unfinished transactions.
+        if case .failure(.invalid) = whole {
+            result = await transactions.call(.read) { $0.listTransactions(where: nil, completion: $1) }
+        }
         return try .answering(result) { response, listing in
+            if case .failure(let refusal) = whole { response.error = Strata_V1_GroupError(refusal) }
             response.transactions = listing.transactions
                 .filter { grants.allowsAnyAction(on: .group($0.producer.id)) }.map { Strata_V1_TransactionStatus($0) }
             (response.coordinators, response.coordinatorCount) = (listing.coordinators, listing.coordinatorCount)
