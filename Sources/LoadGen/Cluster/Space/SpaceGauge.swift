@@ -56,6 +56,9 @@ package struct SpaceGauge: Sendable {
         }
     }
 
+    /// NATS is not asked.
+    package static func nats(_ address: SocketAddress) -> SpaceGauge { SpaceGauge(server: address) { nil } }
+
     /// A member of etcd, or a port of Strata that is loaded through etcd's API. Both serve `/metrics` there.
     package static func etcd(_ address: SocketAddress) -> SpaceGauge {
         SpaceGauge(server: address) { space(inMetricsAt: address) }

@@ -21,13 +21,15 @@ package final class SpaceWatch: Sendable {
     private static let silenceSeconds: Double = 10
 
     /// Asks each server once, and limits all loads that begin before ``stop()``. Blocks the main thread.
+    /// - Parameter writeLimit: the bytes that all generators may send if a server does not tell its space.
     /// - Throws: `cluster` if a server has too little space already.
-    package init(_ gauges: [SpaceGauge], generators: Int, say: (String) -> Void) throws(LoadGenError) {
+    package init(_ gauges: [SpaceGauge], generators: Int, writeLimit: Int, say: (String) -> Void) throws(LoadGenError) {
+        var silence: String?
         var watched: [(gauge: SpaceGauge, rule: SpaceRule, first: ServerSpace)] = []
         for gauge in gauges {
             guard let first = gauge.read() else {
                 try Interruption.check()
-                say("warning: \(gauge.server) does not tell its free space, so LoadGen can't stop before it is full")
+                silence = "\(gauge.server) does not tell its free space; if it has room, raise --write-limit"
                 continue
             }
             let rule = SpaceRule(first: first, servers: gauges.count, generators: generators)
@@ -40,7 +42,18 @@ package final class SpaceWatch: Sendable {
                 watch(entry.gauge, number: server, by: entry.rule, first: entry.first)
             }
         }
-        WriteBudget.current = watched.isEmpty ? nil : budget
+        if let silence {
+            let (share, why) = (writeLimit / generators, "after \(writeLimit >> 20) MiB of writes, because \(silence)")
+            say("this run stops \(why)")
+            budget.limit(to: share, forServer: watched.count)
+            WorkerThread(name: "space") { [self] in
+                while budget.sentBytes < share, !state.withLock({ $0.isOver }) {
+                    MonotonicClock.sleep(seconds: Self.stepSeconds)
+                }
+                endRun(because: "stopped \(why)")
+            }
+        }
+        WriteBudget.current = gauges.isEmpty ? nil : budget
     }
 
     /// Whether the load had to wait for a server's answer.

@@ -112,7 +112,8 @@ struct PeerRuns: Sendable {
             .typed("server-processes", value: processes.map { String($0) }.joined(separator: ",")),
         ]
         guard case .keyValue(let wire) = pair.work else {
-            return servers + [.typed("stream", value: PeerServers.stream)]
+            // The peer is this comparison's own, so only the window bounds its writes.
+            return servers + [.typed("stream", value: PeerServers.stream), .typed("write-limit", value: "1048576")]
         }
         return servers + [.wire(wire == .resp ? .resp : wire == .http ? .http : .etcd)]
     }

@@ -128,6 +128,11 @@ package struct LabOptions: ParsableArguments {
     @Flag(help: "With --endpoints: allow failover to move the leadership of the keys from member to member.")
     var allowFaults = false
 
+    @Option(
+        help: "With --endpoints: the MiB to write at most if a server does not tell its free space (default: 1024).",
+        transform: TypedOption.mebibytes)
+    var writeLimit: Int?
+
     @Flag(help: "Keep the embedded cluster's data and logs.")
     package var keepData = false
 
@@ -217,6 +222,8 @@ package struct LabOptions: ParsableArguments {
         plan.partitions = partitions ?? plan.partitions
         plan.injectsFaults = !noFailover
         plan.keepData = keepData
+        try OptionValue.check("write-limit", writeLimit, 1...1 << 30)
+        plan.writeLimit = writeLimit.map { $0 << 20 } ?? plan.writeLimit
         plan.progress = progress == .auto && isBrief && !StandardError.isTerminal ? .steps : progress
         if endpoints != nil, kind == .failover { plan.fault = .transfer }
         plan.name = name

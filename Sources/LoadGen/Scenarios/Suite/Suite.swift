@@ -118,7 +118,8 @@ package final class Suite {
         }
         if plan.workload?.requests?.isRead != true {
             spaceWatch = try SpaceWatch(
-                try target.spaceGauges(), generators: plan.workload?.meeting?.generators ?? 1, say: progress.say)
+                try target.spaceGauges(), generators: plan.workload?.meeting?.generators ?? 1,
+                writeLimit: plan.writeLimit, say: progress.say)
         }
         for scenario in scenarios {
             if scenario == .verify, let shortage = closeSpaceWatch() { throw shortage }

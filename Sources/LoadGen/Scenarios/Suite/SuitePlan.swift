@@ -55,6 +55,8 @@ package struct SuitePlan: Hashable, Sendable {
     /// Where the workload's keys are kept between runs.
     package var dataSet: DataSet?
     package var keepData = false
+    /// The bytes that the run may send to running servers that don't tell their free space.
+    var writeLimit: Int = 1 << 30
     package var progress = ProgressStyle.auto
     /// Extra command-line options for each server.
     package var serverArguments: [String] = []

@@ -6,7 +6,8 @@ extension Target {
     /// One for each server that outlives the run. Blocks the main thread.
     func spaceGauges() throws(LoadGenError) -> [SpaceGauge] {
         switch self {
-        case .embedded, .scripted, .foreign(.nats, _): return []
+        case .embedded, .scripted: return []
+        case .foreign(.nats, let endpoints): return endpoints.map { .nats($0) }
         case .foreign(.redis, let endpoints): return endpoints.map { .redis($0) }
         case .foreign(.etcd, let endpoints): return endpoints.map { .etcd($0) }
         case .foreign(.kafka, let endpoints):
