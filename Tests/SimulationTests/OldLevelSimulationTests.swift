@@ -1,6 +1,7 @@
 // Folders of an older release, opened after a stop of all nodes: the stored level stays low until every member is back.
 import Broker
 import Cluster
+import KeyCalls
 import KeyValue
 import Storage
 import StrataNode
@@ -44,7 +45,7 @@ import Testing
         }
         func transact() throws -> Result<Void, RequestError> {
             try cluster.answer {
-                node.keyValue.perform(Self.write, session: nil, consistency: .linearizable, completion: $0)
+                node.keyValue.perform(Self.write, completion: $0)
             }.map { _ in }
         }
         #expect(node.host.inbox.featureLevel.load(ordering: .relaxed) == level)
