@@ -84,8 +84,8 @@ extension ReplicatedBroker {
         return admitted
     }
 
-    /// The most bytes of batches that wait to be proposed, or the memory ceiling for requests if that is less. A further
-    /// batch is refused as unavailable, and is not written.
+    /// The most bytes of batches that wait to be proposed, or the memory ceiling for requests if that is less. A
+    /// further batch is refused as unavailable, and is not written.
     static let waitingBytesMax: Int = 128 * 1024 * 1024
     /// The most batches that wait to be proposed, however small. A further batch is refused as unavailable.
     static let waitingMax: Int = 65_536

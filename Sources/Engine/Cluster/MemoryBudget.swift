@@ -6,8 +6,9 @@
 // share, a use borrows from the common part, up to its ceiling. Memory that can't be refused, such as a partition's
 // state, takes from the common part first.
 //
-// A *reservation* is a use that counts no memory of its own. It bounds what requests may come to hold in the other uses,
-// where that is not known in advance, or can't wait once it has begun. All uses wait by the rule of ``WaitQueue``.
+// A *reservation* is a use that counts no memory of its own. It bounds what requests may come to hold in the other
+// uses, where that is not known in advance, or can't wait once it has begun. All uses wait by the rule of
+// ``WaitQueue``.
 //
 // No use counts the records that a transaction keeps for its later steps, the state of consumer groups, a batch while
 // it is decompressed, or a result that is still on a reader's thread. Each of those has its own bound. The small

@@ -2,8 +2,9 @@
 //
 // Claims are served in the order of asking. Only what is known about their clients changes that. Each ``Rank`` has a
 // line of its own, and the lines take turns, so that a crowd in one can't hold up another. A client that does not read
-// keeps its answer until it is cut. So where nothing shows that clients read, the oldest and the newest claim are served
-// alternately. And while the queue stands still, a reserve opens for claims that will probably return it at once.
+// keeps its answer until it is cut. So where nothing shows that clients read, the oldest and the newest claim are
+// served alternately. And while the queue stands still, a reserve opens for claims that will probably return it at
+// once.
 
 /// Who waits for memory, and for how long. Its times are nanoseconds on any monotonic clock, the same for one use.
 package struct Claimant: Sendable {

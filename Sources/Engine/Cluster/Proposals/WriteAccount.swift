@@ -4,9 +4,9 @@ import Synchronization
 
 /// The bytes of the unanswered proposals of one origin. Any thread may use it.
 final class WriteAccount: Sendable {
-    /// The most bytes of unanswered proposals from a node's own clients, or the share and the ceiling of writes together
-    /// if that is less. Each counts as its payload plus a fixed overhead. A further one is refused as unavailable, and
-    /// is not written.
+    /// The most bytes of unanswered proposals from a node's own clients, or the share and the ceiling of writes
+    /// together if that is less. Each counts as its payload plus a fixed overhead. A further one is refused as
+    /// unavailable, and is not written.
     static let clientBytesMax: Int = 256 * 1024 * 1024
     /// The most bytes of writes that the followers forward to a leader together, or the share for writes if that is
     /// less. Further ones wait on their follower. A leader takes twice as much, and returns the rest to its sender.

@@ -2,8 +2,8 @@
 //
 // Calls share a socket, so a client is slowed down by the window of one stream. On a node with little memory that
 // window holds one small message. The first five bytes of a larger message give its length. The stream claims that much
-// from the budget, and gets the window for the rest once the claim is granted. Other calls go on. A write of keys claims
-// `intake`, as it would on any protocol, and keeps it until its answer. Other messages claim `requests`.
+// from the budget, and gets the window for the rest once the claim is granted. Other calls go on. A write of keys
+// claims `intake`, as it would on any protocol, and keeps it until its answer. Other messages claim `requests`.
 //
 // The bytes that a stream holds while it waits count for `.connections`. In `.requests` they could fill the share, and
 // then no claim would ever be granted.
@@ -18,7 +18,8 @@ struct CallInput {
     /// The bytes that the client may still send. The number is negative if the client has sent before it knew the
     /// server's settings.
     private(set) var windowBytes: Int = 0
-    /// The bytes for `.requests` besides a claim on it, and those for `.connections`, or for `.peers` if it is a peer's.
+    /// The bytes for `.requests` besides a claim on it, and those for `.connections`, or for `.peers` if it is a
+    /// peer's.
     fileprivate var requestBytes: Int = 0
     fileprivate var otherBytes: Int = 0
     fileprivate var claim: MessageIntake.Claim?

@@ -399,7 +399,8 @@ package final class KeyDispatcher {
                     reads.store.finishShortWrite(maySync: traffic.maySync) { propose(to: reads.store) }
                 }
             } else if pass.isOrdered, lane.isBroken {
-                // The pass is refused at once. Its answers must come before the next one begins, or the lane never ends.
+                // The pass is refused at once. Its answers must come before the next one begins, or the lane never
+                // ends.
                 open.mailbox.deliver { propose(to: reads.store) }
             } else {
                 propose(to: reads.store)
