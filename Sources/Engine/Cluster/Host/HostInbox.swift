@@ -214,9 +214,9 @@ package final class HostInbox: Sendable {
         takeTurn: @escaping @Sendable () -> Void
     ) {
         self.memory = memory
-        writeAccount = WriteAccount(bytesMax: WriteAccount.clientBytes(in: memory), counters: counters, memory: memory)
-        forwardAccount = WriteAccount(
-            bytesMax: 2 * WriteAccount.forwardedBytes(in: memory), counters: counters, memory: memory)
+        let bytesMax = WriteAccount.clientBytes(in: memory)
+        writeAccount = WriteAccount(bytesMax: bytesMax, counters: counters, memory: memory)
+        forwardAccount = WriteAccount(bytesMax: bytesMax / 3 * 2, counters: counters, memory: memory)
         self.writes = writes
         self.timer = timer
         self.diagnostics = diagnostics

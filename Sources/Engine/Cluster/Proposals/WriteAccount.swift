@@ -4,12 +4,12 @@ import Synchronization
 
 /// The bytes of the unanswered proposals of one origin. Any thread may use it.
 final class WriteAccount: Sendable {
-    /// The most bytes of unanswered proposals from a node's own clients, or the share and the ceiling of writes
-    /// together if that is less. Each counts as its payload plus a fixed overhead. A further one is refused as
-    /// unavailable, and is not written.
+    /// The most bytes of a node's unanswered proposals, or the share and the ceiling of writes together if that is
+    /// less. Each counts as its payload plus a fixed overhead. A further one is refused as unavailable, and is not
+    /// written. From two thirds on, a leader returns forwarded writes to their senders.
     static let clientBytesMax: Int = 256 * 1024 * 1024
     /// The most bytes of writes that the followers forward to a leader together, or the share for writes if that is
-    /// less. Further ones wait on their follower. A leader takes twice as much, and returns the rest to its sender.
+    /// less. Further ones wait on their follower.
     static let forwardedBytesMax: Int = 32 * 1024 * 1024
     /// Small proposals are accepted although large ones fill the memory, up to a quarter of the share for writes and at
     /// most this many bytes. Further ones are refused as unavailable.
@@ -33,12 +33,12 @@ final class WriteAccount: Sendable {
         min(memory.shareBytes(of: .writes), forwardedBytesMax)
     }
 
-    /// Counts a proposal, unless there is no space for it. Any size is accepted while little else waits. Threads that
-    /// ask at the same moment may each succeed.
+    /// Counts a proposal, unless there is no space for it. Any size is accepted while little else of its origin waits.
+    /// Threads that ask at the same moment may each succeed.
     func admit(_ bytes: Int) -> Bool {
         let small = smallBytes.load(ordering: .relaxed)
         let total = small + largeBytes.load(ordering: .relaxed)
-        if total + bytes > bytesMax, total > bytesMax / 4 {
+        if total > bytesMax / 6, memory.usedBytes(of: .writes) + bytes > bytesMax {
             let reserve = min(memory.shareBytes(of: .writes) / 4, Self.smallReserveBytesMax)
             guard bytes <= MemoryBudget.smallBytesMax, small == 0 || small + bytes <= reserve else { return false }
         }
