@@ -149,6 +149,15 @@ import Testing
         #expect(order == [700, 701])
     }
 
+    @Test func theReserveSurvivesALimitThatShrinks() {
+        let others = fillAnswers()
+        let connections = MemoryGrant(memory.totalBytes / 4, for: .connections, in: memory)
+        read(0, .unknown)
+        read(1, .reading, atMillisecond: 300)
+        #expect(order == [1] && memory.limitBytes(of: .answers) < others.bytes / 2)
+        withExtendedLifetime(connections) {}
+    }
+
     @Test func theReserveOpensOnlyForLateClaimsAndClosesAgain() {
         let others = fillAnswers()
         for number in 0..<3 { read(number, .unknown) }

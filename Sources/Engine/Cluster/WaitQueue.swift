@@ -134,6 +134,8 @@ struct WaitQueue {
     private var now: UInt64 = 0
     private var busySince: UInt64?
     private var stillSince: UInt64?
+    /// The least that the use has held since then. The reserve lies above it, because the limit may have shrunk.
+    private var stillBytes: Int = .max
 
     /// Whether a claim may go before those that wait.
     func letsPass(_ claimant: Claimant) -> Bool {
@@ -145,7 +147,7 @@ struct WaitQueue {
     mutating func append(
         _ bytes: Int, for claimant: Claimant, granted: @escaping @Sendable (MemoryGrant) -> Void
     ) -> UInt64 {
-        if lines.allSatisfy(\.isEmpty) { (busySince, stillSince) = (nil, nil) }
+        if lines.allSatisfy(\.isEmpty) { (busySince, stillSince, stillBytes) = (nil, nil, .max) }
         let rank = claimant.lane.flatMap { lanes[$0]?.rank } ?? claimant.rank
         if let lane = claimant.lane { lanes[lane, default: (0, rank)].count += 1 }
         newestNumber += 1
@@ -189,13 +191,14 @@ struct WaitQueue {
         let due = (turn + step) % lines.count
         let fits = lines[due].next.map { level.fits($0.bytes, of: lines[due].rank) } ?? false
         guard fits || mayOverdraw else { return popForReserve(at: level).map { ($0, false) } }
-        (turn, stillSince) = (due + 1, nil)
+        (turn, stillSince, stillBytes) = (due + 1, nil, .max)
         return lines[due].popNext().map { ($0, !fits) }
     }
 
     /// While the queue stands still, finds a claim that is late, or of a better rank than another.
     private mutating func popForReserve(at level: Level) -> Waiter? {
         guard let since = stillSince, case let still = now - since, still >= Self.lateTime else { return nil }
+        stillBytes = min(stillBytes, level.usedBytes)
         let percent = Int(100 * min(still, Self.openingTime) / Self.openingTime)
         let worst = lines.lastIndex { !$0.isEmpty } ?? 0
         for place in lines.indices {
@@ -205,7 +208,7 @@ struct WaitQueue {
             guard still < Self.closingTime, place < worst || isDoubtful && waiter.isLate else { continue }
             let open = isDoubtful ? max(percent, place < worst ? 50 : 0) : 100
             let reserve = level.limitBytes / Self.reserveShares / 100 * open
-            if level.usedBytes + waiter.bytes <= level.limitBytes + reserve {
+            if level.usedBytes + waiter.bytes <= max(level.limitBytes, stillBytes) + reserve {
                 return lines[place].pop(newest: isDoubtful)
             }
         }
