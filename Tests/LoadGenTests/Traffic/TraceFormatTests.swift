@@ -121,6 +121,8 @@ struct TraceFile {
         ("0,get,a\n#N/A,get,a\n", ":2: '#N/A' is not"), ("0,get,a\n1.7E+09,get,a\n", ":2: '1.7E+09' is not"),
         ("0\tget\ta\n", "needs commas or semicolons"), ("time,cmd,key\n0,get,a\n", "names 'op' and 'key'"),
         ("ts,op,key\n0,get,a\n", "has no column 'time'"), ("0,get,a\n1969-01-01T00:00:00Z,get,a\n", ":2: '1969"),
+        (",,,\ntime,op,key,value_size\n0,set,a,9\n", ":2: the column 'value_size' would not be used; name it 'size'"),
+        ("time,op,key,size,ttl_seconds\n0,set,a,9,1\n", "name it 'ttl'"),
         ("", " has no read"), ("1.0 [0 lua] \"hset\" \"a\"\n", "only HSET"), ("op,key\nget,a\n", "--speed max"),
     ])
     func aBadLineIsNamed(text: String, expected: String) throws {

@@ -66,6 +66,8 @@ final class TraceReader {
         if table == nil, findings.format != .monitor {
             // Excel names its separator in a first line.
             if first == UInt8(ascii: "#") || line.starts(with: "sep=".utf8) { return nil }
+            // A spreadsheet saves an empty row so.
+            if line.allSatisfy(",;".utf8.contains) { return nil }
             if MonitorLine.isOne(line) {
                 findings.format = .monitor
             } else {

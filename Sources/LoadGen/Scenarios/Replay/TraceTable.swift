@@ -1,4 +1,5 @@
 // A trace with columns: one of Twitter's cache traces, or a plain CSV with or without a header.
+import Foundation
 import UserInput
 
 struct TraceTable {
@@ -41,7 +42,7 @@ struct TraceTable {
             }
             if let table = TraceTable(header: fields, separator) ?? TraceTable(row: fields, separator) {
                 self = table
-                return
+                return try refuseMisnamedColumn()
             }
         }
         throw InputError(
@@ -49,6 +50,21 @@ struct TraceTable {
                 + (separators.isEmpty
                     ? "a CSV needs commas or semicolons between its columns"
                     : "a CSV begins with a row of time,op,key,size,ttl, or with a header that names 'op' and 'key'"))
+    }
+
+    /// Without such a column, the replay would run another load than the trace's.
+    private func refuseMisnamedColumn() throws(InputError) {
+        let lacksSize = places[.size] == nil && places[.value] == nil
+        let wanted = [
+            ("size", lacksSize, ["size", "bytes", "length"]), ("ttl", places[.ttl] == nil, ["ttl", "expir"]),
+        ]
+        for (name, isMissing, words) in wanted where isMissing {
+            guard let found = ignored.first(where: { words.contains(where: $0.lowercased().contains) }) else {
+                continue
+            }
+            throw InputError(
+                "the column \(TypedValue.quoted(found)) would not be used; name it '\(name)', or remove it")
+        }
     }
 
     private init?(header fields: [[UInt8]], _ separator: UInt8) {
