@@ -102,7 +102,7 @@ extension SettingValues {
             file = try YAMLDocument(TextFile.string(bytes))
             document = try file.value()
         } catch {
-            throw .configuration("\(source) is not YAML or JSON: \(error)")
+            throw .configuration("\(source) can't be read as YAML or JSON: \(error)")
         }
         guard case .object(let top) = document else {
             throw .configuration("\(source) holds \(document.kind); an object is expected: \(example)")

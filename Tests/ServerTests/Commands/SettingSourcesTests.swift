@@ -58,8 +58,8 @@ import Testing
 
     @Test(arguments: [
         // Invalid JSON, reported with its position.
-        ("{", "is not YAML or JSON", "line 2, column 1"), ("{\"strata\":\n{\"id\":]}", "or JSON", "line 2, column 7"),
-        ("{\"strata\":{}} x", "is not YAML or JSON", "line 1, column 15"),
+        ("{", "as YAML or JSON", "line 2, column 1"), ("{\"strata\":\n{\"id\":]}", "or JSON", "line 2, column 7"),
+        ("{\"strata\":{}} x", "as YAML or JSON", "line 1, column 15"),
         (#"{"strata":{"id":"a","id":"b"}}"#, "\"id\" appears twice", "line 1"),
         (#"{"strata":{},"strata":{}}"#, "appears twice", "strata"),
         // The wrong shape.

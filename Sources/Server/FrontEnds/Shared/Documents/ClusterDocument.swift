@@ -112,6 +112,11 @@ extension ClusterDocument {
         guard let featureLevel, featureLevel < highest else { return nil }
         let missing = members.filter { $0.featureLevel ?? 0 < highest }.map(\.name)
         if missing.isEmpty { return "the cluster is about to rise to feature level \(highest)" }
+        if featureLevel < FeatureLevel.oldest, highest > FeatureLevel.oldest {
+            return "the cluster waits for \(missing.joined(separator: ", ")), and refuses members below feature level "
+                + "\(FeatureLevel.oldest): start or remove those that are down; for older ones, stop all nodes once "
+                + "and start them with this version"
+        }
         return "the cluster rises to feature level \(highest) once \(missing.joined(separator: ", ")) can read it; "
             + "until then the others can go back to their earlier version"
     }
