@@ -44,8 +44,11 @@ import Testing
         #expect(answers == Array(repeating: ["-TRYAGAIN"], count: 19) + [[":1"]])
     }
 
-    @Test func aLoneWriteIsNoPipeline() throws {
-        #expect(kinds(try redis.askAlone(large)) == ["-TRYAGAIN"])
-        #expect(try redis.ask("INCR a") == ":1")
+    @Test func anEarlierWriteThatStillWaitsHoldsNoOtherConnectionUp() throws {
+        for (number, text) in ["SET early 1\r\n", large, "SET late 1\r\n"].enumerated() {
+            try redis.send(text, on: number)
+            redis.wait(.zero)
+        }
+        #expect(try (0..<3).flatMap { kinds(try redis.receive(on: $0)) } == ["+OK", "-TRYAGAIN", "+OK"])
     }
 }

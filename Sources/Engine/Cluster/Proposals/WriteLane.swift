@@ -26,6 +26,13 @@ package final class WriteLane: Sendable {
     package func isBroken(before number: UInt64 = .max) -> Bool {
         firstRefused.load(ordering: .sequentiallyConsistent) < Int(clamping: number)
     }
+
+    /// Forgets the refusal if it is above `open`, the highest number whose answer the sender has not seen.
+    package func mend(above open: UInt64) {
+        let first = firstRefused.load(ordering: .sequentiallyConsistent)
+        guard first > Int(clamping: open) else { return }
+        _ = firstRefused.compareExchange(expected: first, desired: .max, ordering: .sequentiallyConsistent)
+    }
 }
 
 extension RequestError {

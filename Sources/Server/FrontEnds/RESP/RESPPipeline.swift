@@ -7,10 +7,11 @@ import NIOCore
 
 /// The requests that a client has sent since it had all its answers.
 struct RESPPipeline {
-    /// After a write of a pipeline has found no room, the connection's writes get `TRYAGAIN` until its client has all
-    /// answers and has paused for this long.
+    /// After a write of a pipeline has found no room, the connection's writes get `TRYAGAIN` until all its requests are
+    /// answered and its client has paused for this long.
     static let pauseTime: TimeAmount = .milliseconds(100)
-    /// A client that never pauses may write again this long after the first such refusal, once it has all answers.
+    /// A client that never pauses may write again this long after the first such refusal, once all is answered.
+    /// Otherwise a connection that many threads share could never write again.
     static let refusalTimeMax: TimeAmount = .seconds(1)
 
     /// The tag of its first request.
@@ -23,8 +24,7 @@ struct RESPPipeline {
     mutating func begin(at tag: UInt64, on flow: ConnectionFlow, in order: WriteOrder?) {
         flow.noteNewRound()
         if let (first, last) = refusals, let now = flow.channel?.eventLoop.now {
-            // A lone request is no pipeline.
-            guard tag - start <= 1 || now - last >= Self.pauseTime || now - first >= Self.refusalTimeMax else { return }
+            guard now - last >= Self.pauseTime || now - first >= Self.refusalTimeMax else { return }
             refusals = nil
             order?.beginPipeline()
         }

@@ -256,10 +256,7 @@ package final class KeyDispatcher {
 
     private func addWriter(_ write: consuming OpenRequest) {
         if !exchange(&hasWriters, with: true) { scheduleHandOver() }
-        if !pass.isOrdered, write.request.sender.writeOrder != nil {
-            pass.noteOrdered()
-            lane.beginPass()
-        }
+        if write.request.sender.writeOrder != nil { lane.isCollecting = true }
         traffic.noteWrite(of: write.request.sender.clientID)
         arrivalSum += Double(write.request.begun)
         pass.batch.append(consume write)
@@ -398,9 +395,8 @@ package final class KeyDispatcher {
                 open.mailbox.deliver {
                     reads.store.finishShortWrite(maySync: traffic.maySync) { propose(to: reads.store) }
                 }
-            } else if pass.isOrdered, lane.isBroken {
-                // The pass is refused at once. Its answers must come before the next one begins, or the lane never
-                // ends.
+            } else if lane.isCollecting, lane.isBroken {
+                // The pass is refused at once. Its answers must come before the next one begins, to mend the lane.
                 open.mailbox.deliver { propose(to: reads.store) }
             } else {
                 propose(to: reads.store)
@@ -423,11 +419,9 @@ package final class KeyDispatcher {
         let ended = exchange(&pass, with: spare ?? WritePass(of: open))
         var runs = writes.drain()
         let arrival = UInt64(exchange(&arrivalSum, with: 0) / Double(max(1, ended.batch.count)))
-        for place in runs.indices {
-            runs[place].arrival = arrival
-            if ended.isOrdered { lane.place(&runs[place]) }
-        }
-        ended.close(runs, largeBatch: large.endPass(), for: self)
+        for place in runs.indices { runs[place].arrival = arrival }
+        let firstNumber = lane.place(&runs)
+        ended.close(runs, firstNumber: firstNumber, largeBatch: large.endPass(), for: self)
         store.propose(runs) { run, result in ended.post(result, ofRun: run) }
     }
 
@@ -450,15 +444,12 @@ package final class KeyDispatcher {
                 }
             }
         }
+        if let first = pass.firstNumber { lane.end(first + UInt64(answer.run)) }
         guard let timer, case .success = answer.result else { return }
         timer.record(.answer, of: .keys, nanoseconds: timer.now() - answer.applied, writes: run.requests.count)
     }
 
-    /// Takes back a pass whose runs are all answered.
-    func reuse(_ pass: WritePass, wasOrdered: Bool) {
-        if wasOrdered { lane.endPass() }
-        if sparePasses.count < Self.sparePassesMax { sparePasses.append(pass) }
-    }
+    func reuse(_ pass: WritePass) { if sparePasses.count < Self.sparePassesMax { sparePasses.append(pass) } }
 }
 
 extension OpenRequest {

@@ -7,7 +7,7 @@ import KeyValue
 /// The requests of one pass's writes. Its dispatcher uses it again for a later pass.
 ///
 /// Unchecked: it lives on its event loop. Other threads only call ``post(_:ofRun:)``. What that reads is unchanged
-/// from ``close(_:largeBatch:for:)`` until every run is answered.
+/// from ``close(_:firstNumber:largeBatch:for:)`` until every run is answered.
 final class WritePass: @unchecked Sendable {
     /// The engine's answer to one run.
     struct Answer: Sendable {
@@ -31,8 +31,8 @@ final class WritePass: @unchecked Sendable {
     let batch: RequestBatch
     /// The writes that an entry may defer.
     private(set) var deferrable: [DeferrableWrite] = []
-    /// Whether it holds a write of a pipeline.
-    private(set) var isOrdered: Bool = false
+    /// The number of its first run in the ``LoopLane``; nil unless it holds a write of a pipeline.
+    private(set) var firstNumber: UInt64?
     private var runs: [Run] = []
     /// Empty unless a write may be deferred.
     private var proposed: [WriteRun] = []
@@ -47,12 +47,13 @@ final class WritePass: @unchecked Sendable {
         (batch, mailbox, memory) = (RequestBatch(of: open), open.mailbox, open.output.memory)
     }
 
-    func noteOrdered() { isOrdered = true }
-
     func keep(_ write: DeferrableWrite) { deferrable.append(write) }
 
     /// Notes which runs the writes have become. Their answers go to `dispatcher`.
-    func close(_ proposed: [WriteRun], largeBatch: LargeWrites.Batch?, for dispatcher: KeyDispatcher) {
+    func close(
+        _ proposed: [WriteRun], firstNumber: UInt64?, largeBatch: LargeWrites.Batch?, for dispatcher: KeyDispatcher
+    ) {
+        self.firstNumber = firstNumber
         var (start, deferrableCount) = (0, 0)
         for place in proposed.indices {
             let (count, isAnsweredEach) = (proposed[place].count, proposed[place].isAnsweredEach)
@@ -87,6 +88,6 @@ final class WritePass: @unchecked Sendable {
             proposed = []
         }
         (largeBatch, self.dispatcher) = (nil, nil)
-        dispatcher.reuse(self, wasOrdered: exchange(&isOrdered, with: false))
+        dispatcher.reuse(self)
     }
 }
