@@ -23,8 +23,6 @@ package final class ClusterHost: HostPart {
         package var requestTimeout: UInt64 = 4_000_000_000
         /// The maximum number of proposals that wait for a leader. One more is refused as unavailable.
         package var parkedMax = 16_384
-        /// The maximum bytes of the proposals that wait for a leader. A proposal beyond them is refused as unavailable.
-        package var parkedBytesMax = 64 * 1024 * 1024
         /// How long one operation on the log's disk may take before this node resigns its leaderships.
         package var storageStallLimit = AdjustableLimit(500_000_000)
         /// How long the store's maintenance may block writers without progress before this node reports itself

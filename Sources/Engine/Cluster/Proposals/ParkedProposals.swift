@@ -17,8 +17,8 @@ final class ParkedProposals: HostPart {
     private let groups: GroupTable
     private let fence: FeatureFence
     private var byGroup: [GroupID: [Proposal]] = [:]
+    /// Their bytes are bounded by the ``WriteAccount``.
     private var count: Int = 0
-    private var bytes: Int = 0
     /// The version of the users when the oldest proposal was parked; nil until a user has made a request. While a
     /// proposal was parked, the node may have been cut off and the right taken away. So the proposal must not go on
     /// before the node knows that the users are still the same.
@@ -38,21 +38,18 @@ final class ParkedProposals: HostPart {
     /// Parks a proposal that is newer than the group's parked ones, or refuses it if too many wait.
     func append(_ proposal: Proposal, for id: GroupID) {
         noteRights()
-        guard hasCapacity(for: proposal, besideCount: 0, bytes: 0) else { return }
+        guard hasCapacity(for: proposal, besideCount: 0) else { return }
         byGroup[id, default: []].append(proposal)
         count += 1
-        bytes += proposal.payload.count
     }
 
     /// Parks those proposals from a group's queue that `mustWait` picks. The ones already parked are newer.
     /// - Parameter mustWait: also learns whether an earlier one of `proposals` has been parked.
     func prepend(_ proposals: [Proposal], for id: GroupID, where mustWait: (Proposal, _ isBehind: Bool) -> Bool) {
         var waiting: [Proposal] = []
-        var bytes = 0
         for proposal in proposals where mustWait(proposal, !waiting.isEmpty) {
-            guard hasCapacity(for: proposal, besideCount: waiting.count, bytes: bytes) else { continue }
+            guard hasCapacity(for: proposal, besideCount: waiting.count) else { continue }
             waiting.append(proposal)
-            bytes += proposal.payload.count
         }
         guard !waiting.isEmpty else { return }
         noteRights()
@@ -60,10 +57,8 @@ final class ParkedProposals: HostPart {
     }
 
     /// Whether one more proposal may wait here; refuses it when it may not.
-    private func hasCapacity(for proposal: Proposal, besideCount count: Int, bytes: Int) -> Bool {
-        guard self.count + count < settings.parkedMax,
-            self.bytes + bytes + proposal.payload.count <= settings.parkedBytesMax
-        else {
+    private func hasCapacity(for proposal: Proposal, besideCount count: Int) -> Bool {
+        guard self.count + count < settings.parkedMax else {
             proposal.answer(.failure(.noRoom(.tooManyParked)))
             return false
         }
@@ -75,15 +70,13 @@ final class ParkedProposals: HostPart {
         guard !proposals.isEmpty else { return }
         byGroup[id, default: []].insert(contentsOf: proposals, at: 0)
         count += proposals.count
-        bytes += proposals.reduce(0) { $0 + $1.payload.count }
     }
 
     /// Removes and returns a group's parked proposals.
     func drain(of id: GroupID) -> [Proposal] {
         guard let taken = byGroup.removeValue(forKey: id) else { return [] }
         count -= taken.count
-        bytes -= taken.reduce(0) { $0 + $1.payload.count }
-        assert(byGroup.isEmpty ? count == 0 && bytes == 0 : count > 0, "the totals follow the parked proposals")
+        assert(byGroup.isEmpty == (count == 0), "the count follows the parked proposals")
         return taken
     }
 
