@@ -108,7 +108,7 @@ package final class MemoryBudget: Sendable {
     package static let smallBytesMax: Int = 16 << 10
     /// The most bytes of large requests that a node reads and has not answered, or half of the memory for requests if
     /// that is less. More at once would make it no faster. Further ones are not read, which slows their clients down.
-    package static let intakeBytesMax: Int = 128 << 20
+    package static let intakeBytesMax: Int = 64 << 20
     /// The most bytes of record batches that are proposed and not answered yet, or half of the memory for writes if
     /// that is less. Further batches wait. A single batch is always admitted, and small batches may add an eighth.
     package static let batchesBytesMax: Int = 32 << 20

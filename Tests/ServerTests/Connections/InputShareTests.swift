@@ -64,6 +64,15 @@ import Testing
         #expect(blamed == [true, false, false])
     }
 
+    @Test func aStalledUploadIsBlamedAlsoWithoutAQuota() {
+        let budget = MemoryBudget(totalBytes: 800_000)
+        var shares = (0..<3).map { _ in InputShare(in: budget) }
+        for place in shares.indices { shares[place].hold(70_000, awaitsAnswer: false) }
+        let verdicts = [shares[0].ask {}, shares[1].ask {}]
+        let blamed = [shares[2].isBlockingOthers(), shares[2].isBlockingOthers()]
+        #expect(verdicts == [.read, .wait] && blamed == [false, true])
+    }
+
     @Test func turnsShrinkWhileOtherUsesBorrow() {
         let memory = MemoryBudget(totalBytes: 800_000)
         var (first, second) = (InputShare(in: memory), InputShare(in: memory))

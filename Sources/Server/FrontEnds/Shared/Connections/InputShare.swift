@@ -14,8 +14,7 @@ struct InputShare {
     /// connection that must wait is closed.
     static let waitingBytesMax: Int = 512 << 20
     /// While others wait, a client in the middle of a large request or `MULTI` must send this much in each ``period``.
-    /// Otherwise its connection is closed, if it is the one that may overdraw the budget or holds at least
-    /// ``quotaBytes``.
+    /// Otherwise its connection is closed, if it has a quota or holds at least as much.
     static let progressBytesMin: Int = 64 << 10
     static let period: TimeAmount = .seconds(5)
 
@@ -97,6 +96,6 @@ struct InputShare {
         guard isCounted, movedBytes < Self.progressBytesMin, memory.waitingCount(for: .intake) > 0 else { return false }
         // An answer may take minutes, as that of a lock does.
         releaseQuota()
-        return !wasDelayed && (quota?.claim.grant != nil || heldBytes >= Self.quotaBytes)
+        return !wasDelayed && (quota?.claim.grant != nil || heldBytes >= Self.progressBytesMin)
     }
 }
