@@ -1,10 +1,10 @@
 // Pipelined batches reach the broker in order, and none passes a batch of its producer that has failed.
-import Broker
 import Cluster
 import Records
 import SuiteTraits
 import Testing
 
+@testable import Broker
 @testable import KafkaFrontEnd
 
 @Suite(.shared) struct ProduceOrderTests {
