@@ -42,7 +42,8 @@ struct TraceTable {
             }
             if let table = TraceTable(header: fields, separator) ?? TraceTable(row: fields, separator) {
                 self = table
-                return try refuseMisnamedColumn()
+                try refuseMisnamedColumn()
+                return
             }
         }
         throw InputError(
