@@ -89,7 +89,7 @@ package final class MemoryBudget: Sendable {
         fileprivate let number: UInt64
     }
 
-    private final class Account: Sendable {
+    private struct Account: ~Copyable, Sendable {
         let shareBytes: Int
         let ceilingBytes: Int
         let used: Atomic<Int> = Atomic(0)
@@ -97,8 +97,6 @@ package final class MemoryBudget: Sendable {
         let isOverdrawn: Atomic<Bool> = Atomic(false)
         /// One thread at a time serves the queue, so that grants are passed on in their order, and never nest.
         let waits: Mutex<(queue: WaitQueue, isServing: Bool)> = Mutex((WaitQueue(), false))
-
-        init(shareBytes: Int, ceilingBytes: Int) { (self.shareBytes, self.ceilingBytes) = (shareBytes, ceilingBytes) }
 
         func borrowedBytes(at used: Int) -> Int { max(0, used - shareBytes) }
     }
@@ -119,7 +117,8 @@ package final class MemoryBudget: Sendable {
     /// The bytes that the whole process may use.
     package let totalBytes: Int
     private let commonBytes: Int
-    private let accounts: [Account]
+    /// Unsafe: an array would count references for each write. It has one for each use, and lives as long as this.
+    nonisolated(unsafe) private let accounts: UnsafeMutablePointer<Account>
     /// The total bytes that the uses hold beyond their shares.
     private let borrowed: Atomic<Int> = Atomic(0)
     /// The claims that wait for memory, without those for reservations.
@@ -131,24 +130,28 @@ package final class MemoryBudget: Sendable {
         let part = max(totalBytes / 4 * 3 - storeBytes, totalBytes / 8) / 32
         self.totalBytes = totalBytes
         commonBytes = part * Use.allCases.reduce(32) { $0 - $1.parts.share }
-        accounts = Use.allCases.map { use in
-            use == .store
-                ? Account(shareBytes: storeBytes, ceilingBytes: storeBytes)
-                : Account(shareBytes: part * use.parts.share, ceilingBytes: part * use.parts.ceiling)
+        accounts = .allocate(capacity: Use.allCases.count)
+        for use in Use.allCases {
+            let (share, ceiling) =
+                use == .store ? (storeBytes, storeBytes) : (part * use.parts.share, part * use.parts.ceiling)
+            (accounts + use.rawValue).initialize(to: Account(shareBytes: share, ceilingBytes: ceiling))
         }
     }
 
+    deinit { accounts.deinitialize(count: Use.allCases.count).deallocate() }
+
+    private subscript(use: Use) -> Account { _read { yield accounts[use.rawValue] } }
+
     // MARK: Counting
 
-    package func usedBytes(of use: Use) -> Int { accounts[use.rawValue].used.load(ordering: .relaxed) }
+    package func usedBytes(of use: Use) -> Int { self[use].used.load(ordering: .relaxed) }
 
     /// The bytes that the use may always hold, however much the other uses hold.
-    package func shareBytes(of use: Use) -> Int { accounts[use.rawValue].shareBytes }
+    package func shareBytes(of use: Use) -> Int { self[use].shareBytes }
 
     /// The bytes that the use may hold while the others are within their shares.
     package func ceilingBytes(of use: Use) -> Int {
-        let account = accounts[use.rawValue]
-        return min(account.ceilingBytes, account.shareBytes + commonBytes)
+        min(self[use].ceilingBytes, self[use].shareBytes + commonBytes)
     }
 
     /// The bytes that the use may hold now: between its share and its ceiling.
@@ -164,31 +167,29 @@ package final class MemoryBudget: Sendable {
     }
 
     private func sharedLimitBytes(of use: Use) -> Int {
-        let account = accounts[use.rawValue]
-        let own = account.borrowedBytes(at: account.used.load(ordering: .relaxed))
+        let own = self[use].borrowedBytes(at: self[use].used.load(ordering: .relaxed))
         let others = max(0, borrowed.load(ordering: .relaxed) - own)
-        return min(account.ceilingBytes, account.shareBytes + max(0, commonBytes - others))
+        return min(self[use].ceilingBytes, self[use].shareBytes + max(0, commonBytes - others))
     }
 
     /// The bytes that the use may still take. The number is negative while the use holds too much.
     package func availableBytes(for use: Use) -> Int { limitBytes(of: use) - usedBytes(of: use) }
 
-    package func waitingCount(for use: Use) -> Int { accounts[use.rawValue].waiting.load(ordering: .relaxed) }
+    package func waitingCount(for use: Use) -> Int { self[use].waiting.load(ordering: .relaxed) }
 
     /// The memory that the waiting claimants hold. Whoever lets them wait bounds it.
-    package func waitingBytes(for use: Use) -> Int { accounts[use.rawValue].waits.withLock { $0.queue.heldBytes } }
+    package func waitingBytes(for use: Use) -> Int { self[use].waits.withLock { $0.queue.heldBytes } }
 
     /// Counts bytes that are already allocated, or subtracts freed ones. A ``MemoryGrant`` subtracts them
     /// automatically.
     ///
     /// Bytes that return may be granted to waiters inside this call.
     package func change(_ use: Use, by bytes: Int) {
-        let account = accounts[use.rawValue]
-        let (old, new) = account.used.add(bytes, ordering: .sequentiallyConsistent)
+        let (old, new) = self[use].used.add(bytes, ordering: .sequentiallyConsistent)
         assert(new >= 0, "bytes return to the budget once")
         if use.isReservation { return bytes < 0 ? serve(use) : () }
-        if max(old, new) > account.shareBytes {
-            let more = account.borrowedBytes(at: new) - account.borrowedBytes(at: old)
+        if max(old, new) > self[use].shareBytes {
+            let more = self[use].borrowedBytes(at: new) - self[use].borrowedBytes(at: old)
             borrowed.add(more, ordering: .sequentiallyConsistent)
         }
         // The uses share the common part.
@@ -202,15 +203,15 @@ package final class MemoryBudget: Sendable {
     package func admits(_ bytes: Int, for use: Use, by claimant: Claimant = Claimant()) -> Bool {
         if bytes <= Self.smallBytesMax, !use.isReservation { return true }
         guard level(of: use).fits(bytes, of: claimant.rank) else { return false }
-        return waitingCount(for: use) == 0 || accounts[use.rawValue].waits.withLock { $0.queue.letsPass(claimant) }
+        return waitingCount(for: use) == 0 || self[use].waits.withLock { $0.queue.letsPass(claimant) }
     }
 
     private func level(of use: Use) -> WaitQueue.Level {
-        let (account, limit) = (accounts[use.rawValue], limitBytes(of: use))
+        let limit = limitBytes(of: use)
         // Small batches that pass the queue must not keep a batch out that is larger than the limit.
         return WaitQueue.Level(
-            usedBytes: account.used.load(ordering: .sequentiallyConsistent), limitBytes: limit,
-            floorBytes: use == .batches ? limit / 4 : account.shareBytes / 2)
+            usedBytes: self[use].used.load(ordering: .sequentiallyConsistent), limitBytes: limit,
+            floorBytes: use == .batches ? limit / 4 : self[use].shareBytes / 2)
     }
 
     /// Grants the bytes if the use ``admits(_:for:by:)`` them. Threads that ask at the same moment may each succeed.
@@ -232,7 +233,7 @@ package final class MemoryBudget: Sendable {
             granted(MemoryGrant(bytes, for: use, in: self))
             return nil
         }
-        let number = accounts[use.rawValue].waits.withLock { waits in
+        let number = self[use].waits.withLock { waits in
             countWaiters(1, of: use)
             return waits.queue.append(bytes, for: claimant, granted: granted)
         }
@@ -256,7 +257,7 @@ package final class MemoryBudget: Sendable {
     /// The caller releases the waiters outside the lock, because their closures may hold grants.
     private func remove(from use: Use, _ drain: (inout WaitQueue) -> [WaitQueue.Waiter]) -> [WaitQueue.Waiter] {
         defer { serve(use) }
-        return accounts[use.rawValue].waits.withLock { waits in
+        return self[use].waits.withLock { waits in
             let leaving = drain(&waits.queue)
             for waiter in leaving { end(waiter, in: &waits.queue, of: use) }
             return leaving
@@ -269,38 +270,36 @@ package final class MemoryBudget: Sendable {
     }
 
     private func countWaiters(_ more: Int, of use: Use) {
-        accounts[use.rawValue].waiting.add(more, ordering: .sequentiallyConsistent)
+        self[use].waiting.add(more, ordering: .sequentiallyConsistent)
         if !use.isReservation { waiting.add(more, ordering: .sequentiallyConsistent) }
     }
 
     private func serve(_ use: Use) {
-        let account = accounts[use.rawValue]
-        guard account.waiting.load(ordering: .sequentiallyConsistent) > 0,
-            account.waits.withLock({ !exchange(&$0.isServing, with: true) })
+        guard self[use].waiting.load(ordering: .sequentiallyConsistent) > 0,
+            self[use].waits.withLock({ !exchange(&$0.isServing, with: true) })
         else { return }
         while let (waiter, grant) = grantNext(of: use) {
             waiter.granted(grant)
-            if waiter.claimant.lane != nil { account.waits.withLock { end(waiter, in: &$0.queue, of: use) } }
+            if waiter.claimant.lane != nil { self[use].waits.withLock { end(waiter, in: &$0.queue, of: use) } }
         }
     }
 
     /// A claim in a lane counts as waiting until its grant is passed on, so that the lane's next one can't overtake it.
     private func grantNext(of use: Use) -> (WaitQueue.Waiter, MemoryGrant)? {
-        let account = accounts[use.rawValue]
-        return account.waits.withLock { waits in
-            let mayOverdraw = use == .intake && !account.isOverdrawn.load(ordering: .sequentiallyConsistent)
+        self[use].waits.withLock { waits in
+            let mayOverdraw = use == .intake && !self[use].isOverdrawn.load(ordering: .sequentiallyConsistent)
             guard let (waiter, overdraws) = waits.queue.popNext(at: level(of: use), mayOverdraw: mayOverdraw) else {
                 waits.isServing = false
                 return nil
             }
             if waiter.claimant.lane == nil { end(waiter, in: &waits.queue, of: use) }
-            if overdraws { account.isOverdrawn.store(true, ordering: .sequentiallyConsistent) }
+            if overdraws { self[use].isOverdrawn.store(true, ordering: .sequentiallyConsistent) }
             return (waiter, MemoryGrant(overdraws ? 0 : waiter.bytes, for: use, in: self, isOverdraft: overdraws))
         }
     }
 
     fileprivate func endOverdraft(of use: Use) {
-        accounts[use.rawValue].isOverdrawn.store(false, ordering: .sequentiallyConsistent)
+        self[use].isOverdrawn.store(false, ordering: .sequentiallyConsistent)
         serve(use)
     }
 }
