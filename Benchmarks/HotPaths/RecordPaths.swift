@@ -6,7 +6,7 @@ private let value = [UInt8](repeating: 0x5A, count: 100)
 
 private func encodedBatch() -> [UInt8] {
     var batch = RecordBatch(reservingBytes: recordCount * 120)
-    for number in 0..<recordCount { batch.append(key: nil, value: value, timestamp: Int64(number)) }
+    for number in 0..<recordCount { batch.append(key: nil, value: value, headers: [], timestamp: Int64(number)) }
     return batch.encoded()
 }
 

@@ -69,6 +69,7 @@ final class VirtualNode: HostEnvironment {
     /// Opens the lanes on which this node sends to another.
     func connect(to peer: VirtualNode, in cluster: FormedCluster, on loop: VirtualLoop) throws {
         lanes += try [.control, .bulk].map { try VirtualLane($0, from: member, to: peer, in: cluster, on: loop) }
+        node.host.noteSupport(of: peer.member.id, level: FeatureLevel.supported)
         inbox.post(.connected(peer.member.id), lane: .control)
     }
 
