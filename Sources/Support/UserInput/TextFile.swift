@@ -62,15 +62,19 @@ package enum TextFile {
         let descriptor = open(try TypedValue.path(path), O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw unreadable(path, code: errno) }
         defer { close(descriptor) }
+        let tooLarge = InputError("\(shown(path)) has more than \(bytesMax) bytes; is it the right one?")
+        // A pipe has no size, so its bytes are counted too.
+        var status = stat()
+        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > bytesMax {
+            throw tooLarge
+        }
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: chunkBytes)
         while true {
             let count = Glibc.read(descriptor, &chunk, chunkBytes)
             if count < 0, errno == EINTR { continue }
             guard count >= 0 else { throw unreadable(path, code: errno) }
-            guard count <= bytesMax - bytes.count else {
-                throw InputError("\(shown(path)) has more than \(bytesMax) bytes; is it the right one?")
-            }
+            guard count <= bytesMax - bytes.count else { throw tooLarge }
             bytes += chunk[..<count]
             if count == 0 || isLast(chunk[..<count]) { break }
         }
