@@ -183,12 +183,12 @@ import Testing
         ("strata:\n  join: maybe", "line 2: 'strata.join' is the text \"maybe\"", "true or false"),
         ("strata:\n  port: 0x10", "line 2: 'strata.port' is the text \"0x10\"", "whole"),
         ("strata:\n  id:", "line 2: 'strata.id' is null", "leave the key out"),
-        ("strata:\n  id: a\n  id: b", "is not YAML", "appears twice"), ("strata: [", "is not YAML", "line"),
+        ("strata:\n  id: a\n  id: b", "read as YAML", "appears twice"), ("strata: [", "read as YAML", "line"),
         (
             "a: &a [x,x,x,x,x,x,x,x,x,x]\nb: &b [*a,*a,*a,*a,*a,*a,*a,*a,*a,*a]\n"
                 + "c: &c [*b,*b,*b,*b,*b,*b,*b,*b,*b,*b]\n"
                 + "d: &d [*c,*c,*c,*c,*c,*c,*c,*c,*c,*c]\ne: [*d,*d,*d,*d,*d,*d,*d,*d,*d,*d]",
-            "is not YAML",
+            "read as YAML",
             "more than"
         ),
         ("", "the file holds null", "an object is expected"),

@@ -135,11 +135,10 @@ func withLoopbackClient<Value: Sendable>(
         }
     }
 
-    /// A server without this call answers the same, so clients continue without an id.
-    @Test func aClusterThatGivesNoProducerIdsAnswersUnimplemented() async throws {
+    @Test func aRefusalOfAProducerIdComesWithItsReason() async throws {
         try await withBroker { client, _ in
-            let error = await #expect(throws: RPCError.self) { try await client.initProducer(.init()) }
-            #expect(error?.code == .unimplemented)
+            let response = try await client.initProducer(.init())
+            #expect(response.errorMessage.contains("gives no ids to producers"))
         }
     }
 
