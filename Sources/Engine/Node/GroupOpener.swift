@@ -273,14 +273,19 @@ struct GroupOpener: Sendable {
             let state = isCertain ? "there is no other replica to rebuild it from, so it" : "it"
             return refusal(files, "\(why); \(state) stays closed", .acceptLoss)
         }
+        // A file that can't be read leaves the end unknown.
+        let end = mayLackEnd ? nil : try? lastEntry(of: files, state)
         do throws(SegmentedLogError) {
             // Files that an operator puts back may lack entries, such as those that only the journal had.
             if mayLackEnd, !state.mayHaveLostWrites { try state.noteLostWrites() }
+            if isInLog, let end, !state.record.isRecovering, end.index > state.record.floor.index {
+                var record = state.record
+                (record.floor.index, record.floor.term) = (end.index, end.term)
+                try state.store(record)
+            }
         } catch {
             return .log(error)
         }
-        // A file that can't be read leaves the end unknown.
-        let end = mayLackEnd ? nil : try? lastEntry(of: files, state)
         return .damaged(ReplicaDamage(reason: why, term: state.record.term, logEnd: end, isInLog: isInLog))
     }
 
