@@ -42,9 +42,9 @@ import Testing
         }
 
         /// Writes a batch of one record and applies it.
-        func write(_ producer: RecordBatch.Producer, bytes: Int = 500) throws {
+        func write(_ producer: RecordBatch.Producer, bytes: Int = 500, timestamp: Int64 = 1) throws {
             var batch = RecordBatch(producer: producer)
-            batch.append(key: nil, value: [UInt8](repeating: 7, count: bytes), timestamp: 1)
+            batch.append(key: nil, value: [UInt8](repeating: 7, count: bytes), timestamp: timestamp)
             var frames = FrameBatch()
             frames.append(
                 kind: .records, index: log.lastIndex + 1, term: 1, baseOffset: log.nextOffset, recordCount: 1,
@@ -254,6 +254,26 @@ import Testing
         if case .propose = node.admit(Self.batch(100_001, 2)) {} else { Issue.record("the next batch is welcome") }
     }
 
+    /// The first copy is newer than all that stays in the log, and the table is saved and read before the eviction.
+    @Test(arguments: [false, true], [FeatureLevel.evictedProducers - 1, FeatureLevel.evictedProducers])
+    func aJoinedRunRefusesTheRetryOfAFirstBatch(logIsEmpty: Bool, level: UInt32) throws {
+        let fileSystem = SimulatedFileSystem(seed: 11)
+        let before = try Node(fileSystem, level: level)
+        try before.write(Self.batch(100_001, 0), timestamp: 9)
+        try before.files.flush()
+        let node = try Node(fileSystem)
+        #expect(node.offset(of: Self.batch(100_001, 0)) == 0)
+        for round in 1...3 as ClosedRange<Int64> { try node.crowd(from: round * 100_000) }
+        _ = try node.log.beginSegment()
+        if !logIsEmpty { try node.write(RecordBatch.Producer()) }
+        try node.log.trim(before: node.log.lastIndex + (logIsEmpty ? 1 : 0))
+        try #require(node.log.firstOffset > 0 && node.partition.trace(ofEvicted: 100_001)?.isExact == false)
+        if case .refuse(.invalid(.forgottenProducer, _)) = node.admit(Self.batch(100_001, 0), timestamp: 9) {
+        } else {
+            Issue.record("the retry is refused")
+        }
+    }
+
     @Test func belowItsFeatureLevelTheFileHasNoEvictedProducers() throws {
         let fileSystem = SimulatedFileSystem(seed: 6)
         let node = try Node(fileSystem, level: FeatureLevel.evictedProducers - 1)
@@ -270,8 +290,8 @@ import Testing
         let searches = ProducerSearches(log: try Node(SimulatedFileSystem(seed: 7)).log, blocking: StuckExecutor()) {
             Issue.record($0)
         }
-        let trace = EvictedProducers.Trace(offsets: 0..<1, epoch: 0, sequence: 0, isExact: true)
-        let question = ProducerSearches.Question(producer: Self.batch(1, 0), count: 1, trace: trace)
+        let trace = EvictedProducers.Trace(offsets: 0..<1, epoch: 0, sequence: 0, startTime: 1, isExact: true)
+        let question = ProducerSearches.Question(producer: Self.batch(1, 0), count: 1, trace: trace, time: 1)
         for _ in 0..<ProducerSearches.waitsMax {
             if case .wait = searches.answer(question) {} else { Issue.record("the batch waits at first") }
         }

@@ -190,16 +190,17 @@ import Testing
     @Test func aFullTableKeepsOpenTransactionsAndSurvivesItsEncoding() {
         var table = ProducerTable()
         func producer(_ id: Int64) -> RecordBatch.Producer { .init(id: id, epoch: 0, baseSequence: 0) }
-        table.note(producer(0), as: .transactional, count: 1, at: 0)
+        table.note(producer(0), as: .transactional, count: 1, at: 0, time: 1)
         for id in 1...Int64(TransactionTable.closedMax + 1) {
-            table.note(producer(id), as: .transactional, count: 1, at: table.endOffset)
+            table.note(producer(id), as: .transactional, count: 1, at: table.endOffset, time: 1)
             let marker = TransactionMarker(
                 producerID: id, epoch: 0, commits: id % 2 == 0, scope: .number(1), cut: UInt64(id))
-            table.note(RecordBatch.Producer(), as: .marker(marker), count: 1, at: table.endOffset)
+            table.note(RecordBatch.Producer(), as: .marker(marker), count: 1, at: table.endOffset, time: 1)
         }
         #expect(table.history(of: 0) != nil && table.transactions.firstOpenOffset == 0)
         #expect(table.transactions.closed.count == TransactionTable.closedMax / 2 + 1)
-        #expect(ProducerTable(encoded: table.encoded(for: .firstPartition), for: .firstPartition) == table)
+        let bytes = table.encoded(for: .firstPartition, withEvicted: true)
+        #expect(ProducerTable(encoded: bytes, for: .firstPartition) == table)
     }
 
     /// The table has no marker of the producer, as after the markers of many others.

@@ -112,10 +112,10 @@ import Testing
             let trace = try #require(table.evicted.trace(of: id))
             let retry = Self.batch(id, 0)
             let expected: ProducerVerdict = trace.isExact ? .duplicate(baseOffset: offset) : .forgotten(retry)
-            #expect(trace.verdict(for: retry, count: 1) == expected)
-            #expect(trace.verdict(for: Self.batch(id, 1), count: 1) == .write)
+            #expect(trace.verdict(for: retry, count: 1, time: Int64(offset)) == expected)
+            #expect(trace.verdict(for: Self.batch(id, 1), count: 1, time: 0) == .write)
         }
-        #expect(ProducerTable(encoded: table.encoded(for: Self.group), for: Self.group) == table)
+        #expect(ProducerTable(encoded: table.encoded(for: Self.group, withEvicted: true), for: Self.group) == table)
     }
 
     /// Keeps every written batch and searches all of them for each verdict.
@@ -169,7 +169,8 @@ import Testing
             model.written.append((id, epoch, first, count, offset))
             offset += UInt64(count)
         }
-        #expect(ProducerTable(encoded: table.encoded(for: .firstPartition), for: .firstPartition) == table)
+        let bytes = table.encoded(for: .firstPartition, withEvicted: true)
+        #expect(ProducerTable(encoded: bytes, for: .firstPartition) == table)
     }
 
     // MARK: bytes
@@ -191,17 +192,20 @@ import Testing
         table.note(Self.batch(7, 2, 3), count: 1, at: 7)
         table.note(RecordBatch.Producer(), count: 1, at: 8)
         #expect(table.encoded(for: Self.group) == Self.golden)
-        #expect(ProducerTable(encoded: Self.golden, for: Self.group) == table)
+        let decoded = ProducerTable(encoded: Self.golden, for: Self.group)
+        #expect(decoded?.history(of: 7) == table.history(of: 7) && decoded?.encoded(for: Self.group) == Self.golden)
+        #expect(decoded?.histories.map { $0.startTime } == [.max], "version 1 does not say when a producer began")
     }
 
     @Test func evictedProducersHaveTheBytesOfTheDocument() {
         var evicted = EvictedProducers()
-        evicted.insert(7, ProducerHistory(epoch: 2, batches: [.init(firstSequence: 5, count: 2, baseOffset: 4)]))
+        let history = ProducerHistory(epoch: 2, batches: [.init(firstSequence: 5, count: 2, baseOffset: 4)])
+        evicted.insert(7, history, startTime: 3)
         let table = ProducerTable(endOffset: 9, transactions: TransactionTable(), evicted: evicted)
         let bytes = table.encoded(for: Self.group)
         let run: [UInt8] = [7, 7, 4, 6].flatMap { (first: UInt8) -> [UInt8] in [first, 0, 0, 0, 0, 0, 0, 0] }
         #expect(bytes[8] == 3 && Array(bytes[28..<32]) == [1, 0, 0, 0] && Array(bytes[32..<64]) == run)
-        #expect(Array(bytes[64..<71]) == [2, 0, 5, 0, 0, 0, 1])
+        #expect(Array(bytes[64..<79]) == [2, 0, 5, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 1])
         #expect(ProducerTable(encoded: bytes, for: Self.group) == table)
     }
 
@@ -219,6 +223,6 @@ import Testing
 extension ProducerTable {
     /// Adds a batch that belongs to no transaction.
     fileprivate mutating func note(_ producer: RecordBatch.Producer, count: UInt32, at baseOffset: UInt64) {
-        note(producer, as: .plain, count: count, at: baseOffset)
+        note(producer, as: .plain, count: count, at: baseOffset, time: Int64(baseOffset))
     }
 }

@@ -216,12 +216,12 @@ package final class Partition: Sendable {
 
     /// Records an applied batch.
     /// - Returns: true if the producer table needs loading: it is not loaded, no load runs, and no damage is known.
-    func append(_ header: FrameHeader, by producer: RecordBatch.Producer, as role: BatchRole) -> Bool {
+    func append(_ header: FrameHeader, by producer: RecordBatch.Producer, as role: BatchRole, time: Int64) -> Bool {
         state.withLock { state in
             let stable = state.end(for: .committed)
             if header.baseOffset > state.highWatermark { state.producers.skip(to: header.baseOffset) }
             if role.isMarker { state.grants.remove(producer.id) }
-            state.producers.note(producer, as: role, count: header.recordCount, at: header.baseOffset)
+            state.producers.note(producer, as: role, count: header.recordCount, at: header.baseOffset, time: time)
             state.highWatermark = max(state.highWatermark, header.endOffset)
             assert(
                 state.end(for: .committed) >= min(stable, header.baseOffset)

@@ -98,9 +98,8 @@ package final class PartitionMachine: StateMachine {
         var verdict = known?.verdict(for: producer, count: count) ?? .write
         if known?.mayLack(producer) ?? true, let trace = partition.trace(ofEvicted: producer.id) {
             // Unsafe: the bytes are read only during the call.
-            let timestamp = payload.withUnsafeBytes(RecordBatchView.maxTimestamp(ofHead:))
-            let question = ProducerSearches.Question(
-                producer: producer, count: count, trace: trace, timestamp: timestamp)
+            let time = payload.withUnsafeBytes(RecordBatchView.baseTimestamp(ofHead:))
+            let question = ProducerSearches.Question(producer: producer, count: count, trace: trace, time: time)
             switch files.searches.answer(question) {
             case .wait: return .wait
             case .failure(let error): return .answer(.failure(error))
@@ -169,10 +168,12 @@ package final class PartitionMachine: StateMachine {
 
     /// Moves the high watermark past a batch and returns the batch's base offset.
     package func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
-        let producer = entry.payload.withUnsafeBytes { RecordBatchView.producer(ofHead: $0) }
+        let (producer, time) = entry.payload.withUnsafeBytes {
+            (RecordBatchView.producer(ofHead: $0), RecordBatchView.baseTimestamp(ofHead: $0))
+        }
         if !recordedTrims.isEmpty { carryOutTrims(through: entry.header) }
         let role = BatchRole(of: entry.payload)
-        let isUnread = partition.append(entry.header, by: producer, as: role)
+        let isUnread = partition.append(entry.header, by: producer, as: role, time: time)
         if role.isMarker, markers[producer.id]?.index ?? .max <= entry.index { markers[producer.id] = nil }
         if producer.isIdempotent || role.isMarker {
             proposed.removeApplied(through: entry.index)

@@ -95,7 +95,7 @@ extension Partition {
 extension ProducerTable {
     /// All producers, by id.
     var progress: [ProducerProgress] {
-        let all = histories.map { id, history in
+        let all = histories.map { id, history, _ in
             ProducerProgress(
                 id: id, epoch: history.epoch, lastSequence: Int32(clamping: history.lastSequence),
                 transactionStart: transactions.open[id]?.firstOffset,

@@ -193,6 +193,12 @@ package struct RecordBatchView: Sendable {
         head.count >= BatchField.headerBytes ? head.bigEndian(BatchField.maxTimestamp) : -1
     }
 
+    /// The time that the producer gave the first record, also in a topic with `LogAppendTime`. A retry has the same.
+    /// - Parameter head: at least the batch's first ``headerBytes``.
+    package static func baseTimestamp(ofHead head: UnsafeRawBufferPointer) -> Int64 {
+        head.count >= BatchField.headerBytes ? head.bigEndian(BatchField.baseTimestamp) : -1
+    }
+
     /// Returns the number of records in a validated batch.
     package static func recordCount(of bytes: [UInt8]) -> UInt32 {
         precondition(bytes.count >= BatchField.headerBytes, "only a checked batch has a record count")

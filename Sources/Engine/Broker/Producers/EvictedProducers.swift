@@ -12,25 +12,31 @@ struct EvictedProducers: Equatable, Sendable {
         /// The batch's epoch and first sequence number are at most these, compared in this order.
         let epoch: Int16
         let sequence: UInt32
-        /// Whether the other fields are those of the batch itself.
+        /// No batch of the producer with sequence 0 has a later base timestamp.
+        let startTime: Int64
+        /// Whether the offsets, the epoch and the sequence number are those of the batch itself.
         let isExact: Bool
 
         fileprivate func joined(with other: Trace) -> Trace {
             let start = min(offsets.lowerBound, other.offsets.lowerBound)
             let end = max(offsets.upperBound, other.offsets.upperBound)
             let later = (epoch, sequence) < (other.epoch, other.sequence) ? other : self
-            return Trace(offsets: start..<end, epoch: later.epoch, sequence: later.sequence, isExact: false)
+            return Trace(
+                offsets: start..<end, epoch: later.epoch, sequence: later.sequence,
+                startTime: max(startTime, other.startTime), isExact: false)
         }
 
         /// Judges a batch without the log. One that may have been written before is never written.
-        func verdict(for producer: RecordBatch.Producer, count: UInt32) -> ProducerVerdict {
+        /// - Parameter time: the batch's base timestamp.
+        func verdict(for producer: RecordBatch.Producer, count: UInt32, time: Int64) -> ProducerVerdict {
             let isLater = (producer.epoch, UInt32(bitPattern: producer.baseSequence)) > (epoch, sequence)
             if isExact {
                 let last = ProducerHistory.Batch(
                     firstSequence: sequence, count: UInt32(clamping: offsets.count), baseOffset: offsets.lowerBound)
                 let history = ProducerHistory(epoch: epoch, batches: [last])
                 if !history.mayLack(producer) { return history.verdict(for: producer, count: count) }
-            } else if isLater {
+            } else if isLater || producer.baseSequence == 0 && time > startTime {
+                // A joined run also covers producers that never wrote here, whose first batch must pass.
                 return .write
             }
             return .forgotten(producer)
@@ -47,7 +53,7 @@ struct EvictedProducers: Equatable, Sendable {
         }
     }
 
-    /// The most runs, of 40 bytes each. A full index joins neighbours. That makes later searches longer, and a batch
+    /// The most runs, of 56 bytes each. A full index joins neighbours. That makes later searches longer, and a batch
     /// that the log can no longer judge may be refused.
     static let runsMax: Int = 8192
 
@@ -56,7 +62,6 @@ struct EvictedProducers: Equatable, Sendable {
 
     init() {}
 
-    var isEmpty: Bool { runs.isEmpty }
     var memoryBytes: Int { runs.capacity * MemoryLayout<Run>.stride }
 
     /// The producer's last batch before its eviction; nil if it was never evicted.
@@ -65,7 +70,7 @@ struct EvictedProducers: Equatable, Sendable {
         return place < runs.count && runs[place].ids.contains(id) ? runs[place].trace : nil
     }
 
-    mutating func insert(_ id: Int64, _ history: ProducerHistory) {
+    mutating func insert(_ id: Int64, _ history: ProducerHistory, startTime: Int64) {
         // A run may split into three.
         if runs.count + 2 > Self.runsMax { joinNeighbours() }
         let place = runs.partitioningIndex { $0.ids.upperBound >= id }
@@ -73,7 +78,9 @@ struct EvictedProducers: Equatable, Sendable {
         let offsets = last.baseOffset..<last.baseOffset + UInt64(last.count)
         let own = Run(
             ids: id...id,
-            trace: Trace(offsets: offsets, epoch: history.epoch, sequence: last.firstSequence, isExact: true))
+            trace: Trace(
+                offsets: offsets, epoch: history.epoch, sequence: last.firstSequence,
+                startTime: max(startTime, trace(of: id)?.startTime ?? .min), isExact: true))
         guard place < runs.count, runs[place].ids.contains(id) else { return runs.insert(own, at: place) }
         let old = runs[place]
         var parts = [own]
@@ -108,6 +115,7 @@ struct EvictedProducers: Equatable, Sendable {
             writer.write(run.trace.offsets.upperBound)
             writer.write(run.trace.epoch)
             writer.write(run.trace.sequence)
+            writer.write(run.trace.startTime)
             writer.write(UInt8(run.trace.isExact ? 1 : 0))
         }
     }
@@ -119,10 +127,11 @@ struct EvictedProducers: Equatable, Sendable {
             guard let first = reader.read(Int64.self), let last = reader.read(Int64.self),
                 let start = reader.read(UInt64.self), let end = reader.read(UInt64.self),
                 let epoch = reader.read(Int16.self), let sequence = reader.read(UInt32.self),
-                let exact = reader.read(UInt8.self), exact <= 1,
+                let time = reader.read(Int64.self), let exact = reader.read(UInt8.self), exact <= 1,
                 first > runs.last?.ids.upperBound ?? -1, first <= last, start < end, end <= endOffset
             else { return nil }
-            let trace = Trace(offsets: start..<end, epoch: epoch, sequence: sequence, isExact: exact == 1)
+            let trace = Trace(
+                offsets: start..<end, epoch: epoch, sequence: sequence, startTime: time, isExact: exact == 1)
             runs.append(Run(ids: first...last, trace: trace))
         }
     }

@@ -88,8 +88,7 @@ package final class PartitionSnapshots: SnapshotStore {
     // MARK: the table
 
     private func encoded(_ table: ProducerTable) -> [UInt8] {
-        // A node that has just started may not know the level yet.
-        table.encoded(for: group, withEvicted: table.hasStoredEvictions || allows(FeatureLevel.evictedProducers))
+        table.encoded(for: group, withEvicted: allows(FeatureLevel.evictedProducers))
     }
 
     /// Starts loading the producer table. Returns at once; safe on the host's thread.
@@ -228,7 +227,7 @@ package final class PartitionSnapshots: SnapshotStore {
                 ) { header, head in
                     table.note(
                         RecordBatchView.producer(ofHead: head), as: BatchRole(ofHead: head), count: header.recordCount,
-                        at: header.baseOffset)
+                        at: header.baseOffset, time: RecordBatchView.baseTimestamp(ofHead: head))
                 }
                 table.advance(to: end)
             } catch {

@@ -16,6 +16,7 @@ struct ProducerLedger {
         var role: BatchRole
         var count: UInt32
         var baseOffset: UInt64
+        var time: Int64
     }
 
     /// Batches buffered during a load. On overflow the load restarts, closer to the log's end.
@@ -59,8 +60,10 @@ struct ProducerLedger {
     }
 
     /// A batch was applied.
-    mutating func note(_ producer: RecordBatch.Producer, as role: BatchRole, count: UInt32, at baseOffset: UInt64) {
-        if phase == .known { return storage.note(producer, as: role, count: count, at: baseOffset) }
+    mutating func note(
+        _ producer: RecordBatch.Producer, as role: BatchRole, count: UInt32, at baseOffset: UInt64, time: Int64
+    ) {
+        if phase == .known { return storage.note(producer, as: role, count: count, at: baseOffset, time: time) }
         if role != .plain { doubts += 1 }
         assert(storage.count == 0 && firstOpenOffset == nil, "a table that is not read is empty")
         switch phase {
@@ -68,7 +71,7 @@ struct ProducerLedger {
         case .reading:
             guard producer.isIdempotent || role.isMarker else { return }
             if missed.count < Self.missedMax {
-                missed.append(Missed(producer: producer, role: role, count: count, baseOffset: baseOffset))
+                missed.append(Missed(producer: producer, role: role, count: count, baseOffset: baseOffset, time: time))
             } else {
                 forget()
             }
@@ -104,7 +107,9 @@ struct ProducerLedger {
         guard phase == .reading else { return }
         storage = table
         assert(missed.allSatisfy { $0.baseOffset <= end }, "a load has missed only applied batches")
-        for batch in missed { storage.note(batch.producer, as: batch.role, count: batch.count, at: batch.baseOffset) }
+        for batch in missed {
+            storage.note(batch.producer, as: batch.role, count: batch.count, at: batch.baseOffset, time: batch.time)
+        }
         storage.advance(to: end)
         missed = []
         phase = .known

@@ -13,8 +13,8 @@ final class ProducerSearches: Sendable {
         let producer: RecordBatch.Producer
         let count: UInt32
         let trace: EvictedProducers.Trace
-        /// The newest timestamp in the batch.
-        var timestamp: Int64 = .min
+        /// The batch's base timestamp.
+        let time: Int64
     }
 
     enum Answer: Sendable {
@@ -102,8 +102,7 @@ final class ProducerSearches: Sendable {
             guard end > bottom else {
                 guard found.isEmpty ? first > offsets.lowerBound : first > 0 else { return verdict }
                 guard found.isEmpty else { return .forgotten(question.producer) }
-                if !question.trace.isExact, try looksLikeFirstBatch(question) { return .write }
-                return question.trace.verdict(for: question.producer, count: question.count)
+                return question.trace.verdict(for: question.producer, count: question.count, time: question.time)
             }
             do throws(SegmentedLogError) {
                 let read = try batches(of: question.producer.id, in: end - min(step, end - bottom)..<end)
@@ -119,20 +118,6 @@ final class ProducerSearches: Sendable {
             verdict = history.verdict(for: question.producer, count: question.count)
             guard oldest.producer.epoch == history.epoch, history.mayLack(question.producer) else { return verdict }
         }
-    }
-
-    /// Whether a batch has sequence 0, and is newer than the log's first one if there is any. A joined run also covers
-    /// producers that never wrote, whose first batch must pass. The retry of a removed first batch can look the same.
-    private func looksLikeFirstBatch(_ question: Question) throws(SegmentedLogError) -> Bool {
-        guard question.producer.baseSequence == 0 else { return false }
-        let first = log.firstOffset
-        var oldest: Int64?
-        guard first < log.nextOffset else { return true }
-        try log.visitRecords(from: first, belowOffset: first + 1, payloadBytes: RecordBatchView.headerBytes) {
-            _, head in
-            oldest = RecordBatchView.maxTimestamp(ofHead: head)
-        }
-        return oldest.map { $0 < question.timestamp } ?? false
     }
 
     /// A producer's last batches in a range, and where the range's first batch starts.

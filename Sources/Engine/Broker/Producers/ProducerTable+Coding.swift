@@ -7,7 +7,7 @@ extension ProducerTable {
     /// "STRATAPR" read as little endian.
     private static let magic: UInt64 = 0x5250_4154_4152_5453
     /// Version 2 adds transactions, and is written only for a partition that has had some. Versions 3 and 4 add
-    /// the evicted producers to 1 and 2.
+    /// the evicted producers and each producer's start time to 1 and 2.
     private static let versions: ClosedRange<UInt32> = 1...4
     /// The encoded size of an empty table.
     private static let emptyBytes = 36
@@ -15,15 +15,13 @@ extension ProducerTable {
     private static let offsetMax: UInt64 = 1 << 62
 
     /// Encodes the table with its partition's group id and a checksum. Equal tables have equal bytes.
-    /// - Complexity: O(producers), at most 1 MB, and 1.7 MB more with transactions.
-    package func encoded(for group: GroupID) -> [UInt8] { encoded(for: group, withEvicted: true) }
-
-    /// - Parameter withEvicted: false while some member could not read the evicted producers.
-    func encoded(for group: GroupID, withEvicted: Bool) -> [UInt8] {
-        let hasEvicted = withEvicted && !evicted.isEmpty
+    /// - Parameter withEvicted: whether all members can read versions 3 and 4. A table that was stored so stays so.
+    /// - Complexity: O(producers), at most 1.2 MB, and 1.7 MB more with transactions.
+    package func encoded(for group: GroupID, withEvicted: Bool = false) -> [UInt8] {
+        let hasEvicted = withEvicted || wasStoredWithEvicted
         let version: UInt32 = (transactions.isUsed ? 2 : 1) + (hasEvicted ? 2 : 0)
         var writer = ByteWriter()
-        writer.bytes.reserveCapacity(Self.emptyBytes + count * 91)
+        writer.bytes.reserveCapacity(Self.emptyBytes + count * 99)
         writer.write(Self.magic)
         writer.write(version)
         writer.write(group.rawValue)
@@ -31,8 +29,9 @@ extension ProducerTable {
         if transactions.isUsed { transactions.write(to: &writer) }
         if hasEvicted { evicted.write(to: &writer) }
         writer.write(UInt32(count))
-        for (id, history) in histories {
+        for (id, history, startTime) in histories {
             writer.write(id)
+            if hasEvicted { writer.write(startTime) }
             writer.write(history.epoch)
             let batches = history.batches
             writer.write(UInt8(batches.count))
@@ -62,15 +61,17 @@ extension ProducerTable {
             let evicted = version < 3 ? EvictedProducers() : EvictedProducers(&reader, below: endOffset),
             let count = reader.read(UInt32.self), count <= Self.producersMax
         else { return nil }
-        self.init(endOffset: endOffset, transactions: transactions, evicted: evicted)
+        self.init(endOffset: endOffset, transactions: transactions, evicted: version < 3 ? nil : evicted)
         var last: UInt64?
         for _ in 0..<count {
+            // Without a start time, any batch with sequence 0 may be a retry.
             guard let id = reader.read(Int64.self), id >= 0, self.history(of: id) == nil,
+                let startTime = version < 3 ? Int64.max : reader.read(Int64.self),
                 let history = ProducerHistory(&reader, below: endOffset),
                 last.map({ $0 < history.newest.baseOffset }) ?? true
             else { return nil }
             last = history.newest.baseOffset
-            insert(id, history)
+            insert(id, history, startTime: startTime)
         }
         guard reader.isAtEnd else { return nil }
     }

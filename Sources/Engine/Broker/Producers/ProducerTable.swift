@@ -12,6 +12,8 @@ package struct ProducerTable: Sendable {
     private struct Slot {
         var id: Int64
         var history: ProducerHistory
+        /// See ``EvictedProducers/Trace/startTime``.
+        var startTime: Int64
         /// Slots of the producers that wrote before and after this one, -1 at the ends.
         var older: Int
         var newer: Int
@@ -25,15 +27,15 @@ package struct ProducerTable: Sendable {
     package private(set) var endOffset: UInt64
     private(set) var transactions: TransactionTable = TransactionTable()
     private(set) var evicted: EvictedProducers = EvictedProducers()
-    /// Whether the table was decoded with evicted producers, which proves that all members can read those.
-    private(set) var hasStoredEvictions: Bool = false
+    /// Whether the table was decoded from a format with evicted producers, which proves that all members can read it.
+    private(set) var wasStoredWithEvicted: Bool = false
 
     /// Creates an empty table for a log that starts at `endOffset`.
     package init(endOffset: UInt64 = 0) { self.endOffset = endOffset }
 
-    init(endOffset: UInt64, transactions: TransactionTable, evicted: EvictedProducers) {
-        (self.endOffset, self.transactions, self.evicted) = (endOffset, transactions, evicted)
-        hasStoredEvictions = !evicted.isEmpty
+    init(endOffset: UInt64, transactions: TransactionTable, evicted: EvictedProducers?) {
+        (self.endOffset, self.transactions, self.evicted) = (endOffset, transactions, evicted ?? EvictedProducers())
+        wasStoredWithEvicted = evicted != nil
     }
 
     /// The number of producers in the table.
@@ -56,12 +58,12 @@ package struct ProducerTable: Sendable {
     func history(of id: Int64) -> ProducerHistory? { slotByID[id].map { slots[$0].history } }
 
     /// All producers, the one that wrote longest ago first.
-    var histories: [(id: Int64, history: ProducerHistory)] {
-        var result: [(id: Int64, history: ProducerHistory)] = []
+    var histories: [(id: Int64, history: ProducerHistory, startTime: Int64)] {
+        var result: [(id: Int64, history: ProducerHistory, startTime: Int64)] = []
         result.reserveCapacity(slots.count)
         var place = oldest
         while place >= 0 {
-            result.append((slots[place].id, slots[place].history))
+            result.append((slots[place].id, slots[place].history, slots[place].startTime))
             place = slots[place].newer
         }
         assert(result.count == slots.count, "the order of eviction has every producer")
@@ -73,7 +75,10 @@ package struct ProducerTable: Sendable {
     /// Adds a committed batch of `count` records. Call it in log order.
     ///
     /// A batch that the table already covers is ignored, so a replay may start too early.
-    mutating func note(_ producer: RecordBatch.Producer, as role: BatchRole, count: UInt32, at baseOffset: UInt64) {
+    /// - Parameter time: the batch's base timestamp.
+    mutating func note(
+        _ producer: RecordBatch.Producer, as role: BatchRole, count: UInt32, at baseOffset: UInt64, time: Int64
+    ) {
         guard baseOffset >= endOffset else { return }
         endOffset = baseOffset + UInt64(count)
         switch role {
@@ -82,9 +87,11 @@ package struct ProducerTable: Sendable {
         case .marker(let marker): transactions.note(marker, at: baseOffset)
         }
         guard producer.isIdempotent else { return }
+        let startTime = producer.baseSequence == 0 ? time : .min
         guard let place = slotByID[producer.id] else {
-            return insert(producer.id, ProducerHistory(producer, count: count, at: baseOffset))
+            return insert(producer.id, ProducerHistory(producer, count: count, at: baseOffset), startTime: startTime)
         }
+        slots[place].startTime = max(slots[place].startTime, startTime)
         slots[place].history.append(producer, count: count, at: baseOffset)
         guard place != newest else { return }
         unlink(place)
@@ -98,20 +105,21 @@ package struct ProducerTable: Sendable {
     mutating func advance(to offset: UInt64) { endOffset = max(endOffset, offset) }
 
     /// Adds a producer that is not known, as the one that wrote last.
-    mutating func insert(_ id: Int64, _ history: ProducerHistory) {
+    mutating func insert(_ id: Int64, _ history: ProducerHistory, startTime: Int64) {
         assert(slotByID[id] == nil, "a producer has one history")
         let place: Int
         if slots.count < Self.producersMax {
             place = slots.count
-            slots.append(Slot(id: id, history: history, older: -1, newer: -1))
+            slots.append(Slot(id: id, history: history, startTime: startTime, older: -1, newer: -1))
         } else {
             place = evictable
             Eviction.producer.count()
-            evicted.insert(slots[place].id, slots[place].history)
+            evicted.insert(slots[place].id, slots[place].history, startTime: slots[place].startTime)
             unlink(place)
             slotByID[slots[place].id] = nil
             slots[place].id = id
             slots[place].history = history
+            slots[place].startTime = startTime
         }
         slotByID[id] = place
         assert(slotByID.count == slots.count, "each slot belongs to one producer")
