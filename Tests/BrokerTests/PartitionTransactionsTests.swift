@@ -215,6 +215,18 @@ import Testing
         #expect(node.admit(batch(2)) == "again", "an unused grant is forgotten")
     }
 
+    @Test func aNewLeaderThatHasForgottenAMarkerWaitsForTheOpenTransactionsNumber() throws {
+        let node = try Node(SimulatedFileSystem(seed: 1))
+        let others = (2...Int64(TransactionTable.closedMax + 1)).map { marker($0, 1, commits: true) }
+        try node.write([[], batch(1), marker(1, 1, commits: true)] + others + [batch(1, sequence: 1)])
+        try #require(try node.partition.withTransactions { $0.closed[1] == nil && $0.open[1] != nil })
+        #expect(node.admit(marker(1, 1, commits: true)) == "again")
+        #expect(node.admit(marker(2, 2, commits: true)) == "propose", "producer 2 has nothing open")
+        node.grant(1, number: 2)
+        #expect(node.admit(marker(1, 1, commits: true)) == "done")
+        #expect(node.admit(marker(1, 2, commits: false)) == "propose")
+    }
+
     @Test func onlyANodeMayWriteAMarker() throws {
         let bytes = marker(1, 2, commits: true, cut: 3)
         let view = try RecordBatchView(validating: bytes)

@@ -142,10 +142,13 @@ package final class PartitionMachine: StateMachine {
 
     private func admit(_ marker: TransactionMarker, at place: LogPlace) -> Admission {
         if let (index, other) = markers[marker.producerID] { return other == marker ? .follow(index) : .wait }
-        guard
-            let isRepeated = partition.withGrants({ grants, table in table.map { grants.isRepeated(marker, in: $0) } })
-        else { return .wait }
-        if isRepeated { return .answer(.success(0)) }
+        let instead: Admission? = partition.withGrants { grants, table in
+            guard let table else { return .wait }
+            if grants.isRepeated(marker, in: table) { return .answer(.success(0)) }
+            guard grants.doubts(marker, in: table) else { return nil }
+            return .answer(.failure(.unavailable("the partition is asking which transaction is open; try again")))
+        }
+        if let instead { return instead }
         if TransactionMutant.isOn(.lostMarker), place.index.isMultiple(of: 8) { return .answer(.success(0)) }
         markers[marker.producerID] = (place.index, marker)
         return .propose

@@ -108,24 +108,24 @@ extension TransactionRoutes: TransactionCoordinators {
         }
     }
 
-    func awaitsMarker(
+    func awaitedMarker(
         of producer: ProducerIdentity, in partition: Partition,
-        completion: @escaping @Sendable (Result<Bool, RequestError>) -> Void
+        completion: @escaping @Sendable (Result<UInt64?, RequestError>) -> Void
     ) {
         ask(about: producer, partition) {
             .awaitsMarker(producerID: producer.id, epoch: producer.epoch, $0)
         } completion: {
-            completion(Self.isAffirmed($0))
+            completion(Self.unlessRefused($0))
         }
     }
 
     func hasCut(through number: UInt64, completion: @escaping @Sendable (Result<Bool, RequestError>) -> Void) {
         // A backup whose cut is missing at any coordinator has ended or will fail.
-        ask(.hasCut(through: number), at: 0) { completion(Self.isAffirmed($0)) }
+        ask(.hasCut(through: number), at: 0) { result in completion(Self.unlessRefused(result).map { $0 != nil }) }
     }
 
-    private static func isAffirmed(_ result: Result<UInt64, RequestError>) -> Result<Bool, RequestError> {
-        result.map { _ in true }.flatMapError { $0.transactionRefusal == nil ? .failure($0) : .success(false) }
+    private static func unlessRefused(_ result: Result<UInt64, RequestError>) -> Result<UInt64?, RequestError> {
+        result.map(Optional.some).flatMapError { $0.transactionRefusal == nil ? .failure($0) : .success(nil) }
     }
 
     private func ask(

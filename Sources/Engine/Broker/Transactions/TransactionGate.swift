@@ -4,7 +4,7 @@ package import Cluster
 import SegmentedLog
 import Synchronization
 
-/// What partitions ask the coordinators of transactions. A refusal or a `false` comes from a confirmed leader.
+/// What partitions ask the coordinators of transactions. A refusal, nil or `false` comes from a confirmed leader.
 package protocol TransactionCoordinators: Sendable {
     /// Finds the number of the open transaction that has this partition.
     /// Fails with `outsideTransaction` or `staleProducerEpoch` if there is none.
@@ -12,10 +12,10 @@ package protocol TransactionCoordinators: Sendable {
         of producer: ProducerIdentity, in partition: Partition,
         completion: @escaping @Sendable (Result<UInt64, RequestError>) -> Void)
 
-    /// Finds out whether the partition can still expect a marker of this producer.
-    func awaitsMarker(
+    /// Finds the number of the producer's transaction whose marker the partition can still expect; nil if none.
+    func awaitedMarker(
         of producer: ProducerIdentity, in partition: Partition,
-        completion: @escaping @Sendable (Result<Bool, RequestError>) -> Void)
+        completion: @escaping @Sendable (Result<UInt64?, RequestError>) -> Void)
 
     /// Finds out whether a backup with this or a lower number is running.
     func hasCut(through number: UInt64, completion: @escaping @Sendable (Result<Bool, RequestError>) -> Void)

@@ -67,6 +67,13 @@ struct TransactionGrants {
         }
     }
 
+    /// Whether a marker that is not known to be repeated may still be an earlier transaction's. The table may have
+    /// forgotten that one, and a new leader lacks the open one's number until ``TransactionWatch`` has asked for it.
+    func doubts(_ marker: TransactionMarker, in table: TransactionTable) -> Bool {
+        guard case .number = marker.scope, table.mayLackMarkers else { return false }
+        return table.open[marker.producerID] != nil && grants[marker.producerID] == nil
+    }
+
     /// Why an idempotent producer's batch does not fit its transactions; nil if it does.
     /// - Parameter ending: the producer's marker that is under way.
     func refusal(

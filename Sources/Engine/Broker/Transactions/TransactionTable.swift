@@ -60,6 +60,9 @@ struct TransactionTable: Equatable, Sendable {
             + aborts.capacity * MemoryLayout<Abort>.stride
     }
 
+    /// Whether `closed` may have lost its older half.
+    var mayLackMarkers: Bool { closed.count > Self.closedMax / 2 }
+
     init() {}
 
     mutating func beginUse() { isUsed = true }

@@ -69,12 +69,17 @@ final class TransactionWatch: Sendable {
         state.withLock { ($0.seen, $0.oldestAge) = (seen, now - min(seen.values.min() ?? now, now)) }
     }
 
-    /// Asks the coordinator about an open transaction, and aborts it if no marker will come. After a failure, the next
-    /// check asks again.
+    /// Asks the coordinator for an open transaction's number, and aborts it if no marker will come. After a failure,
+    /// the next check asks again.
     private func check(_ open: TransactionTable.Open, of partition: Partition, time: Int64) {
         let producer = ProducerIdentity(id: open.producerID, epoch: open.epoch)
-        coordinators.awaitsMarker(of: producer, in: partition) { [inbox] result in
-            guard result == .success(false) else { return }
+        coordinators.awaitedMarker(of: producer, in: partition) { [inbox] result in
+            guard case .success(let number) = result else { return }
+            if let number {
+                return partition.withGrants { grants, table in
+                    if table?.open[producer.id] == open { _ = grants.insert(producer, number: number, beside: table) }
+                }
+            }
             let marker = TransactionMarker(
                 producerID: producer.id, epoch: producer.epoch, commits: false,
                 scope: .orphan(firstOffset: open.firstOffset))
