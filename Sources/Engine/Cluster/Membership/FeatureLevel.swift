@@ -18,6 +18,10 @@ package enum FeatureLevel {
     package static let oldest: UInt32 = 9
     /// The version of that release, for messages.
     package static let oldestRelease = "0.19.0"
+    /// How to upgrade a cluster that has members below ``oldest``, for messages.
+    package static let upgradeAdvice: String =
+        "stop all nodes once and start them with the newer version, or first upgrade them one at a time to "
+        + "\(oldestRelease), without --feature-level"
 
     // MARK: levels above the oldest
 

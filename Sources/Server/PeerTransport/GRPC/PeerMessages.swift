@@ -56,9 +56,8 @@ extension Strata_V1_PeerIdentity {
         featureLevel >= FeatureLevel.oldest
             ? nil
             : "\(nodeID.excerpt) supports feature level \(featureLevel), but a node of level "
-                + "\(FeatureLevel.supported) talks only to nodes of level \(FeatureLevel.oldest) or higher; stop all "
-                + "nodes once and start them with the newer version, or first upgrade them one at a time to "
-                + "\(FeatureLevel.oldestRelease), without --feature-level"
+                + "\(FeatureLevel.supported) talks only to nodes of level \(FeatureLevel.oldest) or higher; "
+                + FeatureLevel.upgradeAdvice
     }
 
     /// The reason to refuse a sender that doesn't support the cluster's feature level; nil if it does.
