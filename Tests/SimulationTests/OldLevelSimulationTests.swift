@@ -64,6 +64,21 @@ import Testing
         #expect(topic.hasNumberedFiles && topic.settings == TopicSettings())
     }
 
+    /// The Swift client ends an attempt after 3 s, and its last attempt may have only 250 ms.
+    @Test func aProducerLearnsTheWayToUpgradeBeforeItsAttemptEnds() throws {
+        let cluster = try reopened(level: 8)
+        let node = try #require(cluster.nodes[0].node)
+        for attemptTime in [3 * Self.second, Self.second / 4] {
+            let begun = cluster.world.now
+            let result: Result<ProducerIdentity, RequestError> = try cluster.answer {
+                node.broker.initProducer(completion: $0)
+            }
+            guard case .failure(.unavailable(let why)) = result else { throw RequestError.unknown("\(result)") }
+            #expect(why.contains("node3") && why.contains("stop all nodes once"), "\(why)")
+            #expect(cluster.world.now - begun < attemptTime)
+        }
+    }
+
     /// The last release knows no `kafka.acks.one`, and takes a missing `retention.ms` for a week.
     @Test func topicsKeepTheirMeaningAtTheLevelOfTheLastRelease() throws {
         let cluster = try SimulatedCluster(seed: 1, featureLevel: FeatureLevel.oldest)

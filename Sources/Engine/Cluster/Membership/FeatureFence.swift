@@ -7,11 +7,16 @@ import Synchronization
 final class FeatureFence: HostPart {
     /// Nanoseconds between two attempts to raise the level.
     static let raiseInterval: UInt64 = 500_000_000
+    /// Nanoseconds that commands wait for members whose level is unknown. It is below the 3 s of the Swift client's
+    /// attempt, so that the client learns the reason.
+    static let handshakeTimeout: UInt64 = 2_000_000_000
 
     let context: HostContext
     /// The level that each node has announced. A node is missing until its first handshake.
     private(set) var supported: [NodeID: UInt32] = [:]
     private var nextRaise: UInt64 = 0
+    /// The end of that wait. It runs once for all commands, so that a client's last retry gets the reason too.
+    private var handshakesDue: UInt64?
 
     init(context: HostContext) {
         self.context = context
@@ -59,6 +64,18 @@ final class FeatureFence: HostPart {
         return true
     }
 
+    /// Fails a fenced command if members have been missing for ``handshakeTimeout``, and returns whether it did. They
+    /// are down, or so old that their handshake is refused.
+    func failIfOverdue(_ proposal: Proposal, in groups: GroupTable) -> Bool {
+        // A node that has just started may only lack the controller's entry with the level.
+        guard isFenced(proposal), !isLevelComing(proposal.requiredLevel), let controller = groups[.controller],
+            controller.core.leader != nil, controller.applier.isCurrent
+        else { return false }
+        let due = handshakesDue ?? (now + Self.handshakeTimeout)
+        handshakesDue = due
+        return now >= due && failIfFenced(proposal)
+    }
+
     /// Fails a fenced command as not written, and returns whether it did.
     func failIfFenced(_ proposal: Proposal) -> Bool {
         guard isFenced(proposal) else { return false }
@@ -75,7 +92,11 @@ final class FeatureFence: HostPart {
     private func fenceReason(_ level: UInt32) -> String {
         let missing = missing(level)
         let which = missing.isEmpty ? "" : " (older or not reached: \(missing.joined(separator: ", ")))"
+        let upgrade =
+            inbox.allows(FeatureLevel.oldest)
+            ? "upgrade those that are older"
+            : "if one is below level \(FeatureLevel.oldest), \(FeatureLevel.upgradeAdvice)"
         return "this command needs feature level \(level), and not every member is known to support it\(which); "
-            + "start the members that are down, upgrade those that are older, or remove those that will not come back"
+            + "start the members that are down, or remove those that will not come back; \(upgrade)"
     }
 }

@@ -97,7 +97,9 @@ final class ParkedProposals: HostPart {
         let group = groups[id]
         let hasLeader = group?.core.leader != nil
         var waiting = drain(of: id)
-        waiting.removeAll { expire($0, hasLeader: hasLeader) || fence.refuseIfUnsupported($0) }
+        waiting.removeAll {
+            expire($0, hasLeader: hasLeader) || fence.refuseIfUnsupported($0) || fence.failIfOverdue($0, in: groups)
+        }
         guard let group, hasLeader, mayRelease(&waiting) else { return putInFront(waiting, for: id) }
         let released = passFence(waiting, of: id)
         guard !released.isEmpty else { return }
