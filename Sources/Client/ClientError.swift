@@ -79,6 +79,8 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
     public var nextOffset: UInt64?
     /// The broker refused the request for its size.
     var isTooLarge = false
+    /// With `unavailable`: a server runs, and the description has its reason.
+    package var isServersAnswer = false
 
     /// Creates an error, for example to test a program's error handling.
     public init(_ code: Code, _ description: String) {
@@ -100,7 +102,9 @@ public struct ClientError: Error, Hashable, Sendable, CustomStringConvertible {
     init?(_ code: Strata_V1_ErrorCode, _ message: String) {
         switch code {
         case .errorNone: return nil
-        case .errorNotLeader, .errorNotEnoughReplicas: self.init(.unavailable, message)
+        case .errorNotLeader, .errorNotEnoughReplicas:
+            self.init(.unavailable, message)
+            isServersAnswer = true
         case .errorRequestTimedOut: self.init(.unknown, message)
         case .errorUnknownTopicOrPartition: self.init(.unknownTopic, message)
         case .errorTopicAlreadyExists: self.init(.topicExists, message)

@@ -135,7 +135,15 @@ import Testing
 
         for node in cluster.nodes { try node.stopWell() }
         for node in cluster.nodes { (node.executable, node.extraArguments) = (new, options) }
-        try cluster.start()
+        for node in [first, second] { try node.start() }
+        for command in ["produce --topic state --message c", "topics create other"] {
+            try eventually("\(command) tells the way to upgrade") {
+                let errors = try run(new, command, at: first).errors
+                return errors.contains("stop all nodes once") && !errors.contains("check that a server runs")
+            }
+        }
+        try cluster.nodes[2].start()
+        _ = try cluster.waitForLeader()
         #expect(try settledLevel(first) == highestLevel(of: new))
         #expect(try first.curlUntilServed("HOST/v1/kv/meanwhile").body == "kept")
         #expect(try succeed(new, "consume --topic state --exit-at-end --from-beginning", at: first) == "a\nb\n")

@@ -88,7 +88,7 @@ extension CommandError {
     /// Converts a client's error and adds advice for the user.
     package init(_ error: ClientError, endpoints: [String]) {
         switch error.code {
-        case .unavailable: self = .notServed(by: endpoints, "\(error)")
+        case .unavailable: self = .notServed(by: endpoints, "\(error)", hasAnswered: error.isServersAnswer)
         case .unknown:
             let doubt = error.description.hasSuffix("carried out") ? "" : "; the request may have been carried out"
             self = .failed("\(error)\(doubt), so check before you repeat it")
@@ -110,10 +110,9 @@ extension CommandError {
     }
 
     /// No endpoint can serve the request now.
-    static func notServed(by endpoints: [String], _ reason: String) -> CommandError {
-        .failed(
-            "the broker at \(endpoints.joined(separator: ", ")) can't serve this now (\(reason)); check that a server "
-                + "runs there, or give another with --endpoint")
+    static func notServed(by endpoints: [String], _ reason: String, hasAnswered: Bool = false) -> CommandError {
+        let advice = hasAnswered ? "" : "; check that a server runs there, or give another with --endpoint"
+        return .failed("the broker at \(endpoints.joined(separator: ", ")) can't serve this now (\(reason))\(advice)")
     }
 }
 

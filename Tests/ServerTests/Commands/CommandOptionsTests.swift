@@ -3,6 +3,7 @@ import ArgumentParser
 import BuildInfo
 import CommandOptions
 import Foundation
+import StrataClient
 import SuiteTraits
 import Testing
 
@@ -111,6 +112,13 @@ import Testing
         ] {
             #expect(throws: (any Error).self, "\(wrong)") { try parse("topics \(wrong)") }
         }
+    }
+
+    @Test(arguments: [false, true]) func onlyASilentServerIsCalledAbsent(hasAnswered: Bool) {
+        var error = ClientError(.unavailable, "the reason")
+        error.isServersAnswer = hasAnswered
+        let text = CommandError(error, endpoints: ["host:1"]).description
+        #expect(text.contains("the reason") && text.contains("check that a server runs") != hasAnswered, "\(text)")
     }
 
     @Test func aWrongEndpointIsNamed() async throws {
