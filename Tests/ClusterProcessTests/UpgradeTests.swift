@@ -70,6 +70,7 @@ extension ProcessTests {
             let folder = try TemporaryFolder()
             let end = try Program.run(Program.server, ["config", "show", "--feature-level", "8"], folder: folder.path)
             #expect(end.status != 0 && end.errors.contains("feature") && end.errors.contains(" 9"), "\(end.errors)")
+            #expect(end.errors.contains("stop all nodes once"), "\(end.errors)")
         }
 
         private func level(at node: TestNode) throws -> Int? { try node.status()["featureLevel"] as? Int }

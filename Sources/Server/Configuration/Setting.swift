@@ -42,10 +42,14 @@ package struct Setting: Hashable, Sendable {
     /// SIGHUP changes it while the node runs.
     package let isReloadable: Bool
     package let help: String
+    /// Ends the message about a value that is not allowed.
+    private let advice: String?
 
-    init(_ path: String..., kind: Kind, standard: String, isReloadable: Bool = false, help: String) {
+    init(
+        _ path: String..., kind: Kind, standard: String, isReloadable: Bool = false, help: String, advice: String? = nil
+    ) {
         (self.path, self.kind, self.standard, self.help) = (path, kind, standard, help)
-        self.isReloadable = isReloadable
+        (self.isReloadable, self.advice) = (isReloadable, advice)
     }
 
     /// Whether the value must never be shown. Derived from the name, so that nobody can forget to declare it.
@@ -168,7 +172,8 @@ package struct Setting: Hashable, Sendable {
         "feature", "level", kind: .number(UInt64(FeatureLevel.oldest)...UInt64(Int64.max), unit: "level"),
         standard: "the newest it knows",
         help: "The highest feature level that this node lets the cluster reach. During an upgrade, keep the old level "
-            + "for as long as you may want to go back to the earlier version.")
+            + "for as long as you may want to go back to the earlier version.",
+        advice: "to upgrade a cluster below level \(FeatureLevel.oldest), \(FeatureLevel.upgradeAdvice)")
     package static let fault = Setting(
         "fault", kind: .faults, standard: "none",
         help: "For experiments: disk faults to inject, such as power-loss (kill -9 then loses unsynced writes).")
@@ -251,7 +256,10 @@ extension Setting {
         } catch {
             throw InputError("\(error); \(expectation) is expected")
         }
-        guard isUsable(text) else { throw InputError("\(expectation) is expected") }
+        guard isUsable(text) else {
+            let ending = advice.map { "; \($0)" } ?? ""
+            throw InputError("\(expectation) is expected\(ending)")
+        }
         return text
     }
 
