@@ -278,11 +278,7 @@ struct GroupOpener: Sendable {
         do throws(SegmentedLogError) {
             // Files that an operator puts back may lack entries, such as those that only the journal had.
             if mayLackEnd, !state.mayHaveLostWrites { try state.noteLostWrites() }
-            if isInLog, let end, !state.record.isRecovering, end.index > state.record.floor.index {
-                var record = state.record
-                (record.floor.index, record.floor.term) = (end.index, end.term)
-                try state.store(record)
-            }
+            if isInLog, let end, !state.record.isRecovering { try state.raiseFloor(to: end) }
         } catch {
             return .log(error)
         }

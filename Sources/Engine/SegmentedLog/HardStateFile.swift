@@ -283,6 +283,14 @@ public final class HardStateFile: Sendable {
     /// Records that the log may have lost acknowledged entries, as if the power had failed before a sync.
     package func noteLostWrites() throws(SegmentedLogError) { try noteUnsynced(in: Self.pastPowerCycle) }
 
+    /// Records that the log is durable up to an entry, unless the durable end is there already.
+    package func raiseFloor(to end: LogFloor) throws(SegmentedLogError) {
+        var record = record
+        guard end.index > record.floor.index else { return }
+        (record.floor.index, record.floor.term) = (end.index, end.term)
+        try store(record)
+    }
+
     private func noteUnsynced(in powerCycle: UInt64) throws(SegmentedLogError) {
         var record = record
         guard record.unsyncedIn != powerCycle else { return }
