@@ -204,6 +204,34 @@ import Testing
         try run.oracle.check(successor, seed: seed)
     }
 
+    /// The first start replays and removes the journal, but can't read the log. The copy lacks the replayed entries.
+    @Test(arguments: 0..<3 as Range<UInt64>) func aCopyFromBeforeTheReplayStaysClosed(seed: UInt64) throws {
+        let run = try Run(seed: seed) { $0.journal?.fileBytes = 8 << 20 }
+        for round in 0..<5 {
+            run.world.run(for: 30_000_000)
+            run.produceToAllPartitions("later-\(round)")
+        }
+        run.world.run(for: 30_000_000)
+        let node = run.cluster.nodes[0]
+        node.crash()
+        let unsettled = try LogJournal.unsettledFiles(directory: "data", fileSystem: node.fileSystem)
+        let segment = try #require(unsettled.first { $0.hasPrefix("data/\(TopicOracle.topic)-") })
+        let folder = node.fileSystem.directory(of: segment)
+        let copy = try DiskImage(of: folder, on: node.fileSystem)
+        func startAlone() throws -> [String] {
+            run.cluster.isolated = [node.member.id]
+            try node.start()
+            run.world.run(for: 5 * Self.second)
+            return (node.node?.statuses.outages ?? []).map { "data/\($0.name)" }
+        }
+        node.fileSystem.failReads(.max, pathSuffixes: [segment])
+        #expect(try startAlone() == [folder])
+        node.crash()
+        try copy.restore(folder, on: node.fileSystem)
+        #expect(try startAlone() == [folder], "seed \(seed): it would vote without entries that it acknowledged")
+        try run.check(seed)
+    }
+
     @Test func aStoppedNodeAndAnOlderClusterHaveNoJournal() throws {
         let (stopped, older) = (try Run(seed: 4), try Run(seed: 4, featureLevel: FeatureLevel.oldest - 1))
         for node in stopped.cluster.nodes {

@@ -22,6 +22,7 @@ struct GroupOpener: Sendable {
     var journal: LogJournal?
     var cleaning: CleaningCounters = CleaningCounters()
     var memory: MemoryBudget = .unlimited
+    let replayed: ReplayedEnds
 
     var raftFolder: String { options.directory + "/node/raft" }
 
@@ -112,13 +113,22 @@ struct GroupOpener: Sendable {
     // MARK: term and vote
 
     /// Opens the hard state. Creates it only if nothing shows that the group was on this node before.
+    ///
+    /// It first records how far the journal has brought the log, because each later step of opening may fail.
     func openState(of files: GroupFiles) throws(NodeError) -> HardStateFile {
         let path = "\(raftFolder)/\(files.name).state"
         do throws(SegmentedLogError) {
             if try !HardStateFile.exists(path: path, fileSystem: fileSystem), let evidence = try evidence(of: files) {
                 throw SegmentedLogError(.corruption, "term and vote are missing, yet \(evidence)", path: path)
             }
-            return try HardStateFile.open(path: path, fileSystem: fileSystem)
+            let state = try HardStateFile.open(path: path, fileSystem: fileSystem)
+            // The folder of a new group may have held a deleted topic's log.
+            if let end = replayed.detach(of: directory(of: files)), registry.contains(files.name),
+                !state.mayHaveLostWrites
+            {
+                try state.raiseFloor(to: end)
+            }
+            return state
         } catch {
             guard error.isDamage else { throw .log(error) }
             throw stateRefusal(

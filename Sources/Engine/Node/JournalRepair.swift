@@ -3,7 +3,7 @@
 import Base
 import Cluster
 package import FileIO
-import SegmentedLog
+package import SegmentedLog
 
 package enum JournalRepair {
     /// The name that `storage repair --accept-loss` knows the journal by. No replica has it.
@@ -13,9 +13,10 @@ package enum JournalRepair {
     /// - Parameter reportTorn: gets a message if the last batch is dropped as a torn write.
     /// - Throws: ``NodeError/refused(replica:why:)`` if the journal is missing or damaged.
     package static func settle(
-        _ directory: String, fileSystem: any FileSystem, reportTorn: (String) -> Void = { _ in }
+        _ directory: String, fileSystem: any FileSystem, ends: ReplayedEnds? = nil,
+        reportTorn: (String) -> Void = { _ in }
     ) throws(NodeError) {
-        guard let damage = try damage(settling: directory, fileSystem, reportTorn) else { return }
+        guard let damage = try damage(settling: directory, fileSystem, ends, reportTorn) else { return }
         throw .refused(
             replica: "this node",
             why:
@@ -27,9 +28,10 @@ package enum JournalRepair {
     /// it has caught up, and the others continue with what they have.
     /// - Returns: the damage, if there was any.
     package static func acceptLoss(
-        in directory: String, fileSystem: any FileSystem, reportTorn: (String) -> Void = { _ in }
+        in directory: String, fileSystem: any FileSystem, ends: ReplayedEnds? = nil,
+        reportTorn: (String) -> Void = { _ in }
     ) throws(NodeError) -> String? {
-        guard let damage = try damage(settling: directory, fileSystem, reportTorn) else { return nil }
+        guard let damage = try damage(settling: directory, fileSystem, ends, reportTorn) else { return nil }
         let raft = directory + "/node/raft"
         let names = try onDisk { () throws(FileIOError) in try fileSystem.list(raft) }
         do throws(SegmentedLogError) {
@@ -42,10 +44,10 @@ package enum JournalRepair {
     }
 
     private static func damage(
-        settling directory: String, _ fileSystem: any FileSystem, _ reportTorn: (String) -> Void
+        settling directory: String, _ fileSystem: any FileSystem, _ ends: ReplayedEnds?, _ reportTorn: (String) -> Void
     ) throws(NodeError) -> String? {
         do throws(SegmentedLogError) {
-            try LogJournal.settle(directory: directory, fileSystem: fileSystem, reportTorn: reportTorn)
+            try LogJournal.settle(directory: directory, fileSystem: fileSystem, ends: ends, reportTorn: reportTorn)
             return nil
         } catch {
             guard error.isDamage else { throw .log(error) }
@@ -67,19 +69,21 @@ extension Node {
     /// Settles the journal of the last run, and returns this run's. A lost journal stops only a node without peers.
     static func openJournal(
         _ options: Options, hasPeers: Bool, _ fileSystem: any FileSystem, _ inbox: HostInbox,
-        on threads: any BlockingExecutor
+        ends: ReplayedEnds, on threads: any BlockingExecutor
     ) throws(NodeError) -> LogJournal? {
         let directory = options.directory
         func report(torn: String) { inbox.diagnostics.report(.tornTail, torn) }
         if !hasPeers {
             do throws(NodeError) {
-                try JournalRepair.settle(directory, fileSystem: fileSystem, reportTorn: report)
+                try JournalRepair.settle(directory, fileSystem: fileSystem, ends: ends, reportTorn: report)
             } catch {
                 let advice = Advice(replica: JournalRepair.name, remedy: .acceptLoss)
                 if case .refused = error { inbox.diagnostics.note(advice) }
                 throw error
             }
-        } else if let damage = try JournalRepair.acceptLoss(in: directory, fileSystem: fileSystem, reportTorn: report) {
+        } else if let damage = try JournalRepair.acceptLoss(
+            in: directory, fileSystem: fileSystem, ends: ends, reportTorn: report)
+        {
             inbox.diagnostics.report(
                 .damagedReplica,
                 "\(damage); any log of this node may lack its newest entries, so it has no vote until it has caught "

@@ -127,13 +127,14 @@ package final class Node {
             statuses.set(status, of: group)
         }
         let registry = try Self.openRegistry(options, fileSystem, inbox.diagnostics)
+        let replayed = ReplayedEnds()
         journal = try Self.openJournal(
-            options, hasPeers: host.members.current.voters.count > 1, fileSystem, inbox,
+            options, hasPeers: host.members.current.voters.count > 1, fileSystem, inbox, ends: replayed,
             on: options.journaling ?? opening)
         let opener = GroupOpener(
             clusterID: cluster.id, options: options, fileSystem: fileSystem, registry: registry, members: host.members,
             diagnostics: inbox.diagnostics, budget: budget, clock: clock, journal: journal, cleaning: topics.cleaning,
-            memory: inbox.memory)
+            memory: inbox.memory, replayed: replayed)
         try opener.finishRemovals()
         let routes = TransactionRoutes(
             directory: GroupTopics(

@@ -4,12 +4,15 @@ package import FileIO
 
 extension LogJournal {
     /// Replays a data folder's journal, if it has one, into its logs, and removes the journal. No node may run there.
-    /// - Parameter reportTorn: gets a message if the last batch is dropped as a torn write.
+    /// - Parameters:
+    ///   - ends: learns how far each log was replayed.
+    ///   - reportTorn: gets a message if the last batch is dropped as a torn write.
     /// - Throws: an error that ``SegmentedLogError/isDamage`` if the journal is missing or damaged. Nothing is changed
     ///   then, and any log may lack entries that were acknowledged.
     /// - Complexity: reads the whole journal, and syncs each file that it names.
     package static func settle(
-        directory: String, fileSystem: any FileSystem, reportTorn: (String) -> Void = { _ in }
+        directory: String, fileSystem: any FileSystem, ends: ReplayedEnds? = nil,
+        reportTorn: (String) -> Void = { _ in }
     ) throws(SegmentedLogError) {
         let paths = JournalPaths(directory: directory)
         let content = try JournalReader.content(at: paths, fileSystem)
@@ -20,13 +23,14 @@ extension LogJournal {
                 let file = try fileSystem.open(path, .readWrite)
                 for run in runs { try file.write(bytes: run.bytes, at: run.position) }
                 try file.sync()
+                if let last = runs.last { ends?.note(last.bytes, in: fileSystem.directory(of: path)) }
             }
             try paths.remove(fileSystem)
         }
     }
 
-    /// The segment files that ``settle(directory:fileSystem:reportTorn:)`` would change. It only reads, with the same
-    /// errors.
+    /// The segment files that ``settle(directory:fileSystem:ends:reportTorn:)`` would change. It only reads, with the
+    /// same errors.
     package static func unsettledFiles(
         directory: String, fileSystem: any FileSystem
     ) throws(SegmentedLogError) -> [String] {
