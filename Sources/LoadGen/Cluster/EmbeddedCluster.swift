@@ -42,7 +42,7 @@ package final class EmbeddedCluster {
         /// The network between the nodes.
         package var network: NetworkKind
         /// Whether the nodes' wall clocks can be set; needs a C compiler.
-        package var hasFalseClocks: Bool
+        package var hasFalseClocks: Bool = false
         package var security: SecurityLevel
         /// The share of the time in which the nodes are stopped.
         package var stoppedShare: Double = 0
@@ -53,7 +53,7 @@ package final class EmbeddedCluster {
 
         package init(
             nodes: Int = 3, folder: String, keepData: Bool = false, seed: UInt64, serverArguments: [String] = [],
-            network: NetworkKind = .loopback, hasFalseClocks: Bool = false, security: SecurityLevel = .off
+            network: NetworkKind = .loopback, security: SecurityLevel = .off
         ) {
             self.nodes = nodes
             self.folder = folder
@@ -61,7 +61,6 @@ package final class EmbeddedCluster {
             self.seed = seed
             self.serverArguments = serverArguments
             self.network = network
-            self.hasFalseClocks = hasFalseClocks
             self.security = security
         }
     }

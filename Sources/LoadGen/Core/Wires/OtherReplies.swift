@@ -15,10 +15,10 @@ extension RESPParse {
 }
 
 extension UnsafeRawBufferPointer {
-    /// Returns the index after the first match of `text` at or after `start`. Cheap enough to run on every reply.
-    package func end(of text: StaticString, from start: Int = 0) -> Int? {
+    /// Returns the index after the first match of `text`. Cheap enough to run on every reply.
+    package func end(of text: StaticString) -> Int? {
         let length = text.utf8CodeUnitCount
-        var place = start
+        var place = 0
         while place + length <= count, let base = baseAddress {
             let first = Int32(text.utf8Start[0])
             guard let found = memchr(base + place, first, count - place - length + 1) else { return nil }
