@@ -45,16 +45,12 @@ package struct ConnectionLimits: Hashable, Sendable {
     /// with the most of them loses its oldest.
     package var silentUnauthenticatedMax: Int
     /// The most unauthenticated connections that have sent something. One more displaces another in the same way.
-    package var speakingUnauthenticatedMax: Int
+    package var speakingUnauthenticatedMax: Int = 1024
 
-    package init(
-        connectionsMax: Int = 30_000, clientConnectionsMax: Int = 0, silentUnauthenticatedMax: Int = 2048,
-        speakingUnauthenticatedMax: Int = 1024
-    ) {
+    package init(connectionsMax: Int = 30_000, clientConnectionsMax: Int = 0, silentUnauthenticatedMax: Int = 2048) {
         self.connectionsMax = connectionsMax
         self.clientConnectionsMax = clientConnectionsMax
         self.silentUnauthenticatedMax = silentUnauthenticatedMax
-        self.speakingUnauthenticatedMax = speakingUnauthenticatedMax
     }
 
     /// These limits, with a quarter of the process's descriptors at most for unauthenticated connections.

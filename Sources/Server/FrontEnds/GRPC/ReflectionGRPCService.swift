@@ -48,10 +48,10 @@ package struct DescriptorIndex: Sendable {
     /// Full names, sorted.
     package private(set) var services: [String] = []
 
-    /// - Parameter fileSet: a serialized `google.protobuf.FileDescriptorSet`.
+    /// Indexes the program's own `google.protobuf.FileDescriptorSet`.
     /// - Throws: if it can't be parsed.
-    package init(fileSet: [UInt8] = ProtocolDescriptors.fileSet) throws {
-        for file in try Google_Protobuf_FileDescriptorSet(serializedBytes: fileSet).file {
+    package init() throws {
+        for file in try Google_Protobuf_FileDescriptorSet(serializedBytes: ProtocolDescriptors.fileSet).file {
             files[file.name] = File(bytes: try file.serializedData(), imports: file.dependency)
             for message in file.messageType { declare(message, in: file.package, file.name) }
             for type in file.enumType { declared["\(file.package).\(type.name)"] = file.name }

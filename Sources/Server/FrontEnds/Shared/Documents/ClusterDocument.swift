@@ -155,13 +155,10 @@ package struct ChangeAnswer: Codable, Sendable {
     /// A warning for the operator, although the request succeeded.
     package var warning: String?
 
-    package init(
-        success: Bool, version: UInt64? = nil, transfers: Int? = nil, error: String? = nil, warning: String? = nil
-    ) {
+    package init(success: Bool, version: UInt64? = nil, transfers: Int? = nil, warning: String? = nil) {
         self.warning = warning
         self.success = success
         self.version = version
         self.transfers = transfers
-        self.error = error
     }
 }
