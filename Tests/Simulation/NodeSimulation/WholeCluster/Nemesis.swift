@@ -38,6 +38,8 @@ final class Nemesis {
     private lazy var fragile: [NodeID] = site.servers.map(\.id).shuffled(using: &world.random)
         .suffix(site.plan.fragileCount)
     private(set) var damaged: Set<NodeID> = []
+    /// The nodes that have given a replica up. A read error that outlasts the scrub does that too.
+    private var rebuilt: Set<NodeID> = []
     private var flips: [(node: NodeID, path: String, position: UInt64)] = []
     /// Whether a start has cut a flipped bit off as a torn write. No node can tell the two apart (decision 34).
     private(set) var hasFakedTornWrite: Bool = false
@@ -97,7 +99,7 @@ final class Nemesis {
                 continue
             }
             // A damaged replica may have lost entries, so it does not count for a majority.
-            let unable = damaged.union((broken + [server]).map(\.id))
+            let unable = damaged.union(rebuilt).union((broken + [server]).map(\.id))
             // The promotion of a learner may be under way.
             let voters = configurations.flatMap { [$0.voters, $0.outgoing, $0.members] }.filter { !$0.isEmpty }
             let isKnown = site.running.count > site.servers.count / 2
@@ -112,6 +114,8 @@ final class Nemesis {
         }
         return broken
     }
+
+    func noteRebuild(at server: SimulatedServer) { rebuilt.insert(server.id) }
 
     private func noteMembers() {
         members.merge(Dictionary(site.configurations.map { ($0.group, [$0.configuration]) }, uniquingKeysWith: +)) {

@@ -154,6 +154,7 @@ final class WholeClusterRun {
             // The scrub leaves `owner` alone, because it can't tell damage from a folder in the wrong place.
             if text.contains("move each log back to its own folder") { isMended = false }
             if isMended, kind == .damagedReplica { story.fail("the scrub finds what a start finds", text) }
+            if text.contains("it is rebuilt from its peers") { nemesis.noteRebuild(at: server) }
             if kind == .tornTail { nemesis.noteTornWrite(text, at: server) }
         }
     }
