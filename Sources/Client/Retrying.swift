@@ -106,6 +106,21 @@ extension StrataClient {
         }
     }
 
+    /// Like `retrying`, for a call that does no harm if it runs twice. An error that `attempt` throws is judged here.
+    @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
+    func retryingIdempotent<Value: Sendable>(
+        first: String? = nil, until deadline: ClientClock.Instant,
+        _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async throws -> Attempt<Value>
+    ) async throws(ClientError) -> Value {
+        try await retrying(first: first, until: deadline) { (address, options) async -> Attempt<Value> in
+            do {
+                return try await attempt(address, options)
+            } catch {
+                return self.judge(error, from: address, wasSent: true, isIdempotent: true)
+            }
+        }
+    }
+
     /// Decides whether a failed call can be retried.
     /// - Parameters:
     ///   - wasSent: the request may have reached a server.

@@ -52,13 +52,9 @@ extension StrataClient {
     public func members() async throws(ClientError) -> [String] { try await members(until: newDeadline) }
 
     func members(until deadline: ClientClock.Instant) async throws(ClientError) -> [String] {
-        try await retrying(first: nil, until: deadline) { (address, options) async -> Attempt<[String]> in
-            do {
-                let response = try await self.broker(address).fetchMetadata(.init(), options: options)
-                return .done(response.nodes.map { Self.address(of: $0, from: address) })
-            } catch {
-                return self.judge(error, from: address, wasSent: true, isIdempotent: true)
-            }
+        try await retryingIdempotent(until: deadline) { (address, options) -> Attempt<[String]> in
+            let response = try await self.broker(address).fetchMetadata(.init(), options: options)
+            return .done(response.nodes.map { Self.address(of: $0, from: address) })
         }
     }
 

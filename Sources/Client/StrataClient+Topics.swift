@@ -195,20 +195,16 @@ extension StrataClient {
         var request = Strata_V1_FetchMetadataRequest()
         (request.topics, request.withFirstOpen) = (names, withFirstOpen)
         let message = request
-        let topics = try await retrying(first: first, until: deadline) {
-            (address, options) async -> Attempt<[TopicInfo]> in
-            do {
-                let begun = self.clock.now
-                let response = try await self.broker(address).fetchMetadata(message, options: options)
-                self.learnMembers(from: response, of: address, askedAt: begun)
-                let topics = response.topics.map { Self.info($0, from: address) }
-                guard isCurrent, let retry: Attempt<[TopicInfo]> = Self.askController(after: response, of: address)
-                else { return .done(topics) }
-                onOther(topics)
-                return retry
-            } catch {
-                return self.judge(error, from: address, wasSent: true, isIdempotent: true)
-            }
+        let topics = try await retryingIdempotent(first: first, until: deadline) {
+            (address, options) -> Attempt<[TopicInfo]> in
+            let begun = self.clock.now
+            let response = try await self.broker(address).fetchMetadata(message, options: options)
+            self.learnMembers(from: response, of: address, askedAt: begun)
+            let topics = response.topics.map { Self.info($0, from: address) }
+            guard isCurrent, let retry: Attempt<[TopicInfo]> = Self.askController(after: response, of: address)
+            else { return .done(topics) }
+            onOther(topics)
+            return retry
         }
         for topic in topics {
             for partition in topic.partitions { routing.learn(topic.name, partition.partition, partition.leader) }
@@ -310,13 +306,8 @@ extension StrataClient {
         (request.topics, request.withFirstOpen) = ([topic], isStable)
         let message = request
         let first = try await leader(topic, partition, until: deadline)
-        return try await retrying(first: first, until: deadline) { (address, options) async -> Attempt<UInt64> in
-            let response: Strata_V1_FetchMetadataResponse
-            do {
-                response = try await self.broker(address).fetchMetadata(message, options: options)
-            } catch {
-                return self.judge(error, from: address, wasSent: true, isIdempotent: true)
-            }
+        return try await retryingIdempotent(first: first, until: deadline) { (address, options) -> Attempt<UInt64> in
+            let response = try await self.broker(address).fetchMetadata(message, options: options)
             let partitions = response.topics.first { $0.name == topic }?.partitions
             guard let found = partitions?.first(where: { $0.partition == partition }) else {
                 let text = "there is no partition \(partition) of a topic '\(topic)'"

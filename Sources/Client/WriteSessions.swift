@@ -251,13 +251,9 @@ extension StrataClient {
     }
 
     private func openSession(until deadline: ClientClock.Instant) async throws(ClientError) -> UInt64 {
-        try await retrying(first: nil, until: deadline) { (address, options) async -> Attempt<UInt64> in
-            do {
-                // An unused session expires by itself.
-                return .done(try await self.keyValue(address).openSession(.init(), options: options).client)
-            } catch {
-                return self.judge(error, from: address, wasSent: true, isIdempotent: true)
-            }
+        // An unused session expires by itself.
+        try await retryingIdempotent(until: deadline) { (address, options) -> Attempt<UInt64> in
+            .done(try await self.keyValue(address).openSession(.init(), options: options).client)
         }
     }
 
@@ -279,13 +275,9 @@ extension StrataClient {
         request.client = client
         let message = request
         // A failure is harmless: the session expires by itself.
-        _ = try? await retrying(first: nil, until: deadline) { (address, options) async -> Attempt<Void> in
-            do {
-                _ = try await self.keyValue(address).closeSession(message, options: options)
-                return .done(())
-            } catch {
-                return self.judge(error, from: address, wasSent: true, isIdempotent: true)
-            }
+        _ = try? await retryingIdempotent(until: deadline) { (address, options) -> Attempt<Void> in
+            _ = try await self.keyValue(address).closeSession(message, options: options)
+            return .done(())
         }
     }
 }

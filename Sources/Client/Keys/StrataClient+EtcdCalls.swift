@@ -11,13 +11,8 @@ extension StrataClient {
     func ask<Request: Message, Response: Message>(
         _ method: MethodDescriptor, _ request: Request, until deadline: ClientClock.Instant? = nil
     ) async throws -> Response {
-        try await retrying(first: nil, until: deadline ?? newDeadline) {
-            (address, options) async -> Attempt<Response> in
-            do {
-                return .done(try await self.call(method, request, at: address, options, session: nil, sent: SentFlag()))
-            } catch {
-                return self.judge(error, from: address, wasSent: true, isIdempotent: true)
-            }
+        try await retryingIdempotent(until: deadline ?? newDeadline) { (address, options) -> Attempt<Response> in
+            .done(try await self.call(method, request, at: address, options, session: nil, sent: SentFlag()))
         }
     }
 

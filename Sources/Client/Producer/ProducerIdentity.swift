@@ -47,21 +47,17 @@ extension StrataClient {
         until deadline: ClientClock.Instant
     ) async -> Result<ProducerIdentities.Identity, ClientError> {
         do throws(ClientError) {
-            return .success(
-                try await retrying(first: nil, until: deadline) {
-                    (address, options) async -> Attempt<ProducerIdentities.Identity> in
-                    do {
-                        let response = try await self.broker(address).initProducer(.init(), options: options)
-                        if let error = ClientError(response.error, response.errorMessage) {
-                            return error.code == .invalid ? .failed(error) : .retry(error, leader: nil)
-                        }
-                        let epoch = Int16(truncatingIfNeeded: response.producerEpoch)
-                        return .done(ProducerIdentities.Identity(id: response.producerID, epoch: epoch))
-                    } catch {
-                        // An unused id is harmless.
-                        return self.judge(error, from: address, wasSent: true, isIdempotent: true)
-                    }
-                })
+            // An unused id is harmless.
+            let identity = try await retryingIdempotent(until: deadline) {
+                (address, options) -> Attempt<ProducerIdentities.Identity> in
+                let response = try await self.broker(address).initProducer(.init(), options: options)
+                if let error = ClientError(response.error, response.errorMessage) {
+                    return error.code == .invalid ? .failed(error) : .retry(error, leader: nil)
+                }
+                let epoch = Int16(truncatingIfNeeded: response.producerEpoch)
+                return .done(ProducerIdentities.Identity(id: response.producerID, epoch: epoch))
+            }
+            return .success(identity)
         } catch {
             return .failure(error)
         }
