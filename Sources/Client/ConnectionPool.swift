@@ -12,15 +12,7 @@ final class ConnectionPool: Sendable {
     private struct Entry {
         var client: Connection
         var running: Task<Void, Never>
-        var hasEnded: EndedFlag
-    }
-
-    private final class EndedFlag: Sendable {
-        private let flag = Atomic<Bool>(false)
-
-        var isSet: Bool { flag.load(ordering: .acquiring) }
-
-        func set() { flag.store(true, ordering: .releasing) }
+        var hasEnded: SharedFlag
     }
 
     /// A connection is pinged after this much silence, to detect a node that has disappeared. The reply must arrive
@@ -66,7 +58,7 @@ final class ConnectionPool: Sendable {
                     [AuthorizationInterceptor(authorization: $0.authorization(passwordBytes: options.passwordBytes))]
                 }
                 let client = GRPCClient(transport: transport, interceptors: interceptors ?? [])
-                let hasEnded = EndedFlag()
+                let hasEnded = SharedFlag()
                 // Ends when the client shuts down; an error means the same and shows up in the calls.
                 let running = Task {
                     _ = try? await client.runConnections()

@@ -1,7 +1,6 @@
 // One request, tried until it succeeds, fails for good, or its deadline comes.
 internal import GRPCCore
 internal import StrataProtocol
-internal import Synchronization
 
 /// How one attempt ended. A value and not a thrown error: async closures with typed throws and a generic result crash
 /// the 6.3.1 compiler.
@@ -24,21 +23,9 @@ enum RequestEffect {
     case sessionWrite
 }
 
-/// Whether a request may have been sent. Set once the call has a stream on a live connection.
-final class SentFlag: Sendable {
-    private let flag = Atomic<Bool>(false)
-
-    var isSet: Bool { flag.load(ordering: .acquiring) }
-
-    func set() {
-        flag.store(true, ordering: .releasing)
-    }
-
-    /// The server has said that it did nothing.
-    func clear() {
-        flag.store(false, ordering: .releasing)
-    }
-}
+/// Whether a request may have been sent. Set once the call has a stream on a live connection, and cleared when the
+/// server has said that it did nothing.
+typealias SentFlag = SharedFlag
 
 extension StrataClient {
     /// The metadata key of a server's error code. A failure without it is judged by its gRPC status.

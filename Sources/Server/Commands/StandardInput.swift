@@ -2,7 +2,7 @@
 import Dispatch
 import Glibc
 import ServerConfig
-import Synchronization
+import StrataClient
 import UserInput
 
 /// Lines from standard input.
@@ -14,12 +14,6 @@ package actor StandardInput {
     private static let readBytes = 64 * 1024
     /// The interval between checks for cancellation.
     private static let pollMilliseconds: Int32 = 100
-
-    private final class CancelledFlag: Sendable {
-        private let flag = Atomic<Bool>(false)
-        var isSet: Bool { flag.load(ordering: .acquiring) }
-        func set() { flag.store(true, ordering: .releasing) }
-    }
 
     private let descriptor: Int32
     private let name: String
@@ -101,7 +95,7 @@ package actor StandardInput {
 
     /// Ends within a moment when the task is cancelled, whatever the other end does.
     private func read() async throws -> [UInt8] {
-        let isCancelled = CancelledFlag()
+        let isCancelled = SharedFlag()
         return try await withTaskCancellationHandler {
             try await read(unless: isCancelled)
         } onCancel: {
@@ -109,7 +103,7 @@ package actor StandardInput {
         }
     }
 
-    private func read(unless isCancelled: CancelledFlag) async throws -> [UInt8] {
+    private func read(unless isCancelled: SharedFlag) async throws -> [UInt8] {
         let (descriptor, name) = (descriptor, name)
         return try await withCheckedThrowingContinuation { continuation in
             queue.async {
