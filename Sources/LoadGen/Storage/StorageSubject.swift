@@ -189,17 +189,10 @@ final class StorageSubject: Sendable {
     /// Whether the engine keeps keys in order. Other engines sort all keys for each scan.
     var isOrdered: Bool { tree != nil }
 
-    /// Writes the store's files back and asks the kernel to forget their pages. Only advice, as for fio's own cold
-    /// reads.
+    /// Writes the store's files back and asks the kernel to forget their pages.
     func dropPageCache() {
         let files = FileManager.default.enumerator(atPath: folder)
-        while let name = files?.nextObject() as? String {
-            let descriptor = open(folder + "/" + name, O_RDONLY | O_CLOEXEC)
-            guard descriptor >= 0 else { continue }
-            fdatasync(descriptor)
-            posix_fadvise(descriptor, 0, 0, Int32(POSIX_FADV_DONTNEED))
-            Glibc.close(descriptor)
-        }
+        while let name = files?.nextObject() as? String { PageCache.evict(file: folder + "/" + name, syncing: true) }
     }
 
     /// The two kinds of store have different folders, so that one is never opened as the other.

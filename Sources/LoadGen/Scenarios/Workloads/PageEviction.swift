@@ -1,8 +1,7 @@
 // Keeps the data of an embedded cluster out of the kernel's page cache, so that reads reach the disk as they do when
 // the data is far larger than the memory. It only advises the kernel, and changes no file.
 import Base
-import Foundation
-import Glibc
+import LoadCore
 import Synchronization
 
 /// Evicts the stores' tables again and again, until it is stopped.
@@ -15,24 +14,11 @@ final class PageEviction: Sendable {
     init(tablesBelow folders: [String]) {
         WorkerThread(name: "evict") { [self] in
             while !isStopped.load(ordering: .relaxed) {
-                for folder in folders { Self.evict(below: folder + "/node/keyvalue/lsm", syncing: false) }
+                for folder in folders { PageCache.evict(below: folder + "/node/keyvalue/lsm", syncing: false) }
                 MonotonicClock.sleep(seconds: Self.pauseSeconds)
             }
         }
     }
 
     func stop() { isStopped.store(true, ordering: .relaxed) }
-
-    /// Evicts all files below a folder once.
-    /// - Parameter syncing: whether to sync each file first. The kernel does not evict pages that are not on the disk
-    ///   yet.
-    static func evict(below folder: String, syncing: Bool) {
-        for name in (try? FileManager.default.subpathsOfDirectory(atPath: folder)) ?? [] {
-            let file = open(folder + "/" + name, O_RDONLY | O_CLOEXEC)
-            guard file >= 0 else { continue }
-            if syncing { fdatasync(file) }
-            posix_fadvise(file, 0, 0, Int32(POSIX_FADV_DONTNEED))
-            close(file)
-        }
-    }
 }

@@ -208,7 +208,7 @@ extension Suite {
         finish(.topics(load), of: workload)
         try meetOthers()
         if workload.pageCache == .cold {
-            for node in target.cluster?.nodes ?? [] { PageEviction.evict(below: node.dataFolder, syncing: true) }
+            for node in target.cluster?.nodes ?? [] { PageCache.evict(below: node.dataFolder, syncing: true) }
         }
         let isBacklog = workload.workload == .backlog
         let reads = ReadScenarioPlan(

@@ -77,12 +77,8 @@ struct DiskBench {
         case (.append, .recycled), (.randread, _): try file.zeroFill(at: 0, count: UInt64(fileBytes))
         }
         try file.sync()
-        // Cold reads: what the preparation left in the page cache is dropped. Only advice, as for fio's own.
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        if descriptor >= 0 {
-            posix_fadvise(descriptor, 0, 0, Int32(POSIX_FADV_DONTNEED))
-            close(descriptor)
-        }
+        // Cold reads: what the preparation left in the page cache is dropped.
+        PageCache.evict(file: path, syncing: false)
     }
 
     private func readAtRandom(
