@@ -6,11 +6,8 @@ import LoadCore
 enum ResultFolder {
     /// snake_case, keys sorted, so that two files can be compared line by line.
     static func json(_ value: some Encodable) throws(LoadGenError) -> String {
-        let encoder = JSONEncoder()
-        encoder.keyEncodingStrategy = .convertToSnakeCase
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         do {
-            return String(decoding: try encoder.encode(value), as: UTF8.self) + "\n"
+            return try JSONReport.text(of: value)
         } catch {
             throw .failed("the result could not be written as JSON: \(error)")
         }

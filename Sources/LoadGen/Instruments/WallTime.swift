@@ -1,4 +1,5 @@
 // Wall-clock time, for names and timestamps. Don't use it to measure durations.
+import Base
 internal import Foundation
 import Glibc
 
@@ -21,11 +22,7 @@ public struct WallTime: Hashable, Sendable {
     }
 
     /// Reads the system's real-time clock.
-    public static func now() -> WallTime {
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return WallTime(milliseconds: Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000)
-    }
+    public static func now() -> WallTime { WallTime(milliseconds: WallClock.unixMilliseconds()) }
 
     /// The time in the form `20261121T101502Z`.
     public var compact: String {

@@ -63,8 +63,6 @@ extension StorageBench {
 
     private func check(_ valueBytes: Int, _ tally: inout StorageTally) throws(StorageError) {
         tally.bytes += plan.keyBytes + valueBytes
-        guard valueBytes == plan.valueBytes else {
-            throw .invalidBatch("a value of \(valueBytes) bytes came back where \(plan.valueBytes) were written")
-        }
+        try check(valueBytes)
     }
 }

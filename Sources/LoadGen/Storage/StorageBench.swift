@@ -231,7 +231,7 @@ struct StorageBench: Sendable {
         }
     }
 
-    private func check(_ valueBytes: Int) throws(StorageError) {
+    func check(_ valueBytes: Int) throws(StorageError) {
         guard valueBytes == plan.valueBytes else {
             throw .invalidBatch("a value of \(valueBytes) bytes came back where \(plan.valueBytes) were written")
         }

@@ -30,12 +30,8 @@ public struct DiskFloor: Codable, Hashable, Sendable {
     public static func probe(folder: String, writes: Int = 200) throws(LabError) -> DiskFloor {
         precondition(writes > 0, "a probe needs at least one write")
         let path = folder + "/fdatasync-probe.tmp"
-        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
-        guard file >= 0 else { throw LabError("open", path, errno: errno) }
-        defer {
-            close(file)
-            unlink(path)
-        }
+        let file = try create(path)
+        defer { remove(file, at: path) }
         let block = [UInt8](repeating: 0x5A, count: writeBytes)
         var times: [Double] = []
         times.reserveCapacity(writes)
@@ -55,12 +51,8 @@ public struct DiskFloor: Codable, Hashable, Sendable {
     /// The probe ends after a second on a slow disk.
     package static func fastestOverwrite(folder: String) throws(LabError) -> Double {
         let path = folder + "/overwrite-probe.tmp"
-        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
-        guard file >= 0 else { throw LabError("open", path, errno: errno) }
-        defer {
-            close(file)
-            unlink(path)
-        }
+        let file = try create(path)
+        defer { remove(file, at: path) }
         let (block, began) = ([UInt8](repeating: 0x5A, count: writeBytes), MonotonicClock.now())
         var fastest = Double.infinity
         for _ in 0..<50 {
@@ -86,12 +78,8 @@ public struct DiskFloor: Codable, Hashable, Sendable {
         let chunk = [UInt8](repeating: 0x5A, count: chunkBytes)
         var rates: [Double] = []
         for _ in 0..<transfers {
-            let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
-            guard file >= 0 else { throw LabError("open", path, errno: errno) }
-            defer {
-                close(file)
-                unlink(path)
-            }
+            let file = try create(path)
+            defer { remove(file, at: path) }
             let code = posix_fallocate(file, 0, off_t(transferBytes))
             guard code == 0 else { throw LabError("fallocate", path, errno: code, remedy: "a gibibyte must be free") }
             let start = MonotonicClock.now()
@@ -104,5 +92,17 @@ public struct DiskFloor: Codable, Hashable, Sendable {
             rates.append(Double(transferBytes) / MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
         }
         return Sample(rates).median ?? 0
+    }
+
+    /// Creates the empty file of a probe.
+    private static func create(_ path: String) throws(LabError) -> Int32 {
+        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
+        guard file >= 0 else { throw LabError("open", path, errno: errno) }
+        return file
+    }
+
+    private static func remove(_ file: Int32, at path: String) {
+        close(file)
+        unlink(path)
     }
 }

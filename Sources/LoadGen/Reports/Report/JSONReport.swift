@@ -25,14 +25,19 @@ public enum JSONReport {
     /// Returns the text of run.json.
     /// - Throws: ``LabError`` if a value has no JSON form.
     public static func encode(_ report: RunReport) throws(LabError) -> String {
-        let encoder = JSONEncoder()
-        encoder.keyEncodingStrategy = .convertToSnakeCase
-        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
         do {
-            return String(decoding: try encoder.encode(Envelope(report: report)), as: UTF8.self) + "\n"
+            return try text(of: Envelope(report: report))
         } catch {
             throw LabError("the report could not be written as JSON: \(error)")
         }
+    }
+
+    /// Encodes any result in the style of run.json.
+    package static func text(of value: some Encodable) throws -> String {
+        let encoder = JSONEncoder()
+        encoder.keyEncodingStrategy = .convertToSnakeCase
+        encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
+        return String(decoding: try encoder.encode(value), as: UTF8.self) + "\n"
     }
 
     /// Parses the text of run.json.
