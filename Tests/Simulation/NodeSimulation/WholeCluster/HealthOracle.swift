@@ -26,6 +26,10 @@ final class HealthOracle {
     /// Whether a node calls itself healthy, and has served nothing for a second.
     var hasDoubts: Bool { doubts.values.contains { site.world.now > $0.since + SimulatedTime.second } }
 
+    /// The node has called itself stalled, if only between two probes. Another fault may follow, and takes its own time
+    /// to notice.
+    func noteStall(of server: SimulatedServer) { doubts[server.id] = nil }
+
     func advance() {
         let now = site.world.now
         guard now >= nextProbe else { return }

@@ -155,6 +155,7 @@ final class WholeClusterRun {
             if text.contains("move each log back to its own folder") { isMended = false }
             if isMended, kind == .damagedReplica { story.fail("the scrub finds what a start finds", text) }
             if text.contains("it is rebuilt from its peers") { nemesis.noteRebuild(at: server) }
+            if kind == .maintenanceStalled { health.noteStall(of: server) }
             if kind == .tornTail { nemesis.noteTornWrite(text, at: server) }
         }
     }
