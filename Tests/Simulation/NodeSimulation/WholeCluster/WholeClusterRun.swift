@@ -216,8 +216,8 @@ final class WholeClusterRun {
         return isKept
     }
 
-    /// Waits until the operator is done, the scrub has read all damaged nodes, every replica runs, and every
-    /// group is led.
+    /// Waits until the operator is done, the scrub has read all damaged nodes, every replica runs, every
+    /// group is led, and no partition moves.
     private func demandService() throws -> Bool {
         let judge = ReplicaJudge(site: site)
         guard try demand("the operator's step ends", { keeper.isIdle ? nil : judge.flaw ?? "" }) else { return false }
@@ -230,7 +230,8 @@ final class WholeClusterRun {
                 $0.scrubPasses < ($0.node.epoch == $1 ? $2 + 2 : 1) && !$0.hasReadAllReplicas(since: repaired)
             }
             guard keeper.isIdle else { return "a node is not replaced" }
-            return judge.outage ?? judge.leaderless ?? unread.map { "the scrub of \($0.0.name) does not end" }
+            return judge.outage ?? judge.leaderless ?? judge.move
+                ?? unread.map { "the scrub of \($0.0.name) does not end" }
         }
     }
 
