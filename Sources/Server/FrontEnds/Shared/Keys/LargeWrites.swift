@@ -101,7 +101,9 @@ final class LargeWrites {
             return begin(
                 Batch(of: self, reservation, MemoryGrant(for: .answers, in: memory), count: Self.batchWritesMax))
         }
-        let count = max(1, min(waiting.count, Self.batchAnswerBytesMax / expectedBytes))
+        // An idle budget grants any claim, so the claim itself must fit.
+        let bytesMax = min(Self.batchAnswerBytesMax, memory.shareBytes(of: .answers))
+        let count = max(1, min(waiting.count, bytesMax / expectedBytes))
         let granted = open.mailbox.callback { [self] (grant: MemoryGrant) in
             if RequestMutant.isOn(.keptGrant) { memory.change(.answers, by: grant.bytes) }
             begin(Batch(of: self, reservation, grant, count: count))
