@@ -17,6 +17,8 @@ struct OutgoingSnapshot {
     /// The times of the member's last message and of the last offer, on the host's clock.
     private(set) var lastHeard: UInt64
     var lastOffer: UInt64
+    /// The fewest bytes that the member has lacked, and since when.
+    private(set) var progress: (remainingBytes: UInt64, since: UInt64)
     /// Counts the answers to offers; chunks read for an earlier one are void.
     private(set) var attempt = 0
 
@@ -37,6 +39,7 @@ struct OutgoingSnapshot {
         self.manifest = manifest
         self.lastHeard = lastHeard
         self.lastOffer = lastOffer
+        progress = (.max, lastOffer)
     }
 
     var bytesUnderWay: UInt64 { issued - acknowledged }
@@ -67,6 +70,7 @@ struct OutgoingSnapshot {
     mutating func acknowledge(_ count: UInt64, now: UInt64) {
         lastHeard = now
         acknowledged = max(acknowledged, min(count, issued))
+        if remainingBytes < progress.remainingBytes { progress = (remainingBytes, now) }
     }
 
     /// The next bytes to read; nil when all were handed out.

@@ -45,6 +45,9 @@ struct SnapshotSender {
     private var refilledAt: UInt64 = 0
     /// No transfer begins before this time, after one that would fail again.
     private var pausedUntil: UInt64 = 0
+    /// The timeouts for which a transfer may stand still while others wait. It grows with each one that gives way, so
+    /// that members which take long to check their files can't interrupt each other for ever.
+    private var standstillTimeouts: UInt64 = 1
 
     /// - Parameter seed: transfers count up from here; differs between starts of a node.
     init(source: SnapshotSource, seed: UInt64) {
@@ -84,6 +87,14 @@ struct SnapshotSender {
                             "\(source.group): member \(transfer.peer) timed out while receiving a snapshot"
                         ))
                     end(index: 0, now: now, into: &effects)
+                } else if !waiting.isEmpty,
+                    now >= transfer.progress.since + standstillTimeouts * source.settings.timeout
+                {
+                    // A member whose disk hangs still answers, and the one that waits may be needed for a majority.
+                    effects.problems.append(
+                        (.snapshotFailed, "\(source.group): the snapshot for member \(transfer.peer) stands still"))
+                    standstillTimeouts += 1
+                    end(index: 0, now: now, into: &effects)
                 } else if now >= max(transfer.lastHeard, transfer.lastOffer) + source.settings.retryInterval {
                     offer(now: now, term: leadership.term, into: &effects)
                 }
@@ -98,6 +109,7 @@ struct SnapshotSender {
             now >= kept.usedAt + source.settings.checkpointLifetime
         {
             dropCheckpoint(into: &effects)
+            standstillTimeouts = 1
         }
     }
 
