@@ -235,7 +235,8 @@ import Testing
         } else {
             Issue.record("a batch as old as the removed ones may be a retry")
         }
-        if case .propose = node.admit(first, timestamp: 2) {} else { Issue.record("a newer batch is no retry") }
+        let later = 2 + EvictedProducers.retryTimeMax
+        if case .propose = node.admit(first, timestamp: later) {} else { Issue.record("a day later it is no retry") }
     }
 
     @Test(arguments: [false, true]) func aJoinedRunRefusesTheRetryOfALaterBatch(logIsEmpty: Bool) throws {
@@ -268,9 +269,11 @@ import Testing
         if !logIsEmpty { try node.write(RecordBatch.Producer()) }
         try node.log.trim(before: node.log.lastIndex + (logIsEmpty ? 1 : 0))
         try #require(node.log.firstOffset > 0 && node.partition.trace(ofEvicted: 100_001)?.isExact == false)
-        if case .refuse(.invalid(.forgottenProducer, _)) = node.admit(Self.batch(100_001, 0), timestamp: 9) {
-        } else {
-            Issue.record("the retry is refused")
+        for time in [9, 9 + EvictedProducers.retryTimeMax] {
+            if case .refuse(.invalid(.forgottenProducer, _)) = node.admit(Self.batch(100_001, 0), timestamp: time) {
+            } else {
+                Issue.record("the retry is refused, also if its client has stamped it anew")
+            }
         }
     }
 

@@ -193,7 +193,7 @@ package struct RecordBatchView: Sendable {
         head.count >= BatchField.headerBytes ? head.bigEndian(BatchField.maxTimestamp) : -1
     }
 
-    /// The time that the producer gave the first record, also in a topic with `LogAppendTime`. A retry has the same.
+    /// The time that the producer gave the first record, also in a topic with `LogAppendTime`.
     /// - Parameter head: at least the batch's first ``headerBytes``.
     package static func baseTimestamp(ofHead head: UnsafeRawBufferPointer) -> Int64 {
         head.count >= BatchField.headerBytes ? head.bigEndian(BatchField.baseTimestamp) : -1

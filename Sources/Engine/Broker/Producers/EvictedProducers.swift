@@ -35,7 +35,7 @@ struct EvictedProducers: Equatable, Sendable {
                     firstSequence: sequence, count: UInt32(clamping: offsets.count), baseOffset: offsets.lowerBound)
                 let history = ProducerHistory(epoch: epoch, batches: [last])
                 if !history.mayLack(producer) { return history.verdict(for: producer, count: count) }
-            } else if isLater || producer.baseSequence == 0 && time > startTime {
+            } else if isLater || producer.baseSequence == 0 && max(time, 0) - EvictedProducers.retryTimeMax > startTime {
                 // A joined run also covers producers that never wrote here, whose first batch must pass.
                 return .write
             }
@@ -56,6 +56,10 @@ struct EvictedProducers: Equatable, Sendable {
     /// The most runs, of 56 bytes each. A full index joins neighbours. That makes later searches longer, and a batch
     /// that the log can no longer judge may be refused.
     static let runsMax: Int = 8192
+
+    /// Milliseconds by which a retry may be newer than its first copy: KafkaJS stamps each attempt anew. Kafka itself
+    /// recognizes a retry for as long (`producer.id.expiration.ms`).
+    static let retryTimeMax: Int64 = 86_400_000
 
     /// Ascending by id, without overlaps.
     private var runs: [Run] = []
