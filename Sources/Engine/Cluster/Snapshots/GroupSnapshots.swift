@@ -26,6 +26,8 @@ final class GroupSnapshots {
     private(set) var installCount: Int = 0
     /// The log is damaged at or before this entry, and is trimmed until it begins after it.
     private var damagedThrough: LogIndex = 0
+    /// The members that are catching up after a snapshot: its last entry, and the log's size when it had arrived.
+    private var catchingUp: [NodeID: (index: LogIndex, logBytes: UInt64)] = [:]
 
     /// - Parameter seed: differs between starts of a node.
     init(store: any SnapshotStore, log: LogPipeline, context: HostContext, seed: UInt64) {
@@ -172,7 +174,10 @@ final class GroupSnapshots {
         }
         for task in effects.tasks { submit(task) }
         if effects.suspectsFiles { context.request(.verify, for: source.group) }
-        for (peer, index) in effects.ended { group.step(.snapshotFinished(peer, index: index)) }
+        for (peer, index) in effects.ended {
+            if index > 0, source.store.duplicatesLog { catchingUp[peer] = (index, logBytes) }
+            group.step(.snapshotFinished(peer, index: index))
+        }
     }
 
     // MARK: the log's beginning
@@ -206,8 +211,23 @@ final class GroupSnapshots {
     private func trimBound(of group: Group) -> LogIndex {
         let first = source.store.firstIndexKept ?? log.file.index(leaving: source.settings.logRetainedBytes)
         let bytes = max(source.settings.logRetainedForLiveBytes, source.settings.logRetainedBytes)
-        return min(first, firstNeededByLive(of: group, within: bytes))
+        return min(first, firstNeededByLive(of: group, within: bytes), firstNeededToCatchUp(in: group, beyond: bytes))
     }
+
+    /// The first entry that a member needs after its snapshot, unless it falls behind by `bytes` more. Without the
+    /// entries that were written during a long transfer, it would get one snapshot after another.
+    private func firstNeededToCatchUp(in group: Group, beyond bytes: UInt64) -> LogIndex {
+        var first = LogIndex.max
+        for (member, start) in catchingUp {
+            let needed = max(start.index, group.core.matchIndex(of: member) ?? 0) + 1
+            let oldest = log.file.index(leaving: start.logBytes + min(bytes, .max / 2))
+            let isKept = group.core.role == .leader && needed >= oldest && needed < log.file.index(leaving: bytes)
+            if isKept { first = min(first, needed) } else { catchingUp[member] = nil }
+        }
+        return first
+    }
+
+    private var logBytes: UInt64 { log.file.extents.reduce(0) { $0 + $1.byteCount } }
 
     /// The first entry that a live member needs from this leader, among the log's last `bytes`.
     private func firstNeededByLive(of group: Group, within bytes: UInt64, except skipped: [NodeID] = []) -> LogIndex {
@@ -229,7 +249,6 @@ final class GroupSnapshots {
         let bound = context.diskBudget.isTight ? log.file.index(leavingAtMost: kept) : 0
         // A full follower never gets to the deletions behind entries that it drops. Once they have made the state so
         // small that its reserve can take it, a snapshot frees its disk.
-        let logBytes = log.file.extents.reduce(0) { $0 + $1.byteCount }
         let (bytes, applied) = (source.store.stateBytes, group.applier.applied)
         let last = trimmer.record(applied: applied, bytes: max(bytes, logBytes))
         guard group.core.role == .leader, bytes < reserve / 3, last.bytesMax > 2 * bytes + kept / 8
