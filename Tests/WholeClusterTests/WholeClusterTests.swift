@@ -34,7 +34,7 @@ struct WholeClusterTests {
         arguments: [
             1675, 10024, 10202, 10640, 11293, 12556, 12633, 13158, 20753, 40173, 40378, 41090, 50579, 50775, 100_087,
             200_237, 201_217, 300_138, 301_207, 301_653, 310_863, 400_008, 400_043, 400_139, 400_152, 400_227, 400_410,
-            400_438, 500_057, 500_128,
+            400_438, 500_057, 500_128, 505_054,
         ] as [UInt64])
     func aSeedThatHasFailedPasses(seed: UInt64) {
         #expect(WholeClusterRun.run(seed: seed).story.problems.map { "\($0.promise): \($0.example)" } == [])

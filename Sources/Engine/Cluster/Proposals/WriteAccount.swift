@@ -4,8 +4,8 @@ import Synchronization
 
 /// The bytes of the unanswered proposals of one origin. Any thread may use it.
 final class WriteAccount: Sendable {
-    /// The most bytes of a node's unanswered proposals, or the share and the ceiling of writes together if that is
-    /// less. Each counts as its payload plus a fixed overhead. A further one is refused as unavailable, and is not
+    /// The most bytes of a node's unanswered proposals, or the share and the ceiling of writes less the reserve if that
+    /// is less. Each counts as its payload plus a fixed overhead. A further one is refused as unavailable, and is not
     /// written. From two thirds on, a leader returns forwarded writes to their senders.
     static let clientBytesMax: Int = 256 * 1024 * 1024
     /// The most bytes of writes that the followers forward to a leader together, or the share for writes if that is
@@ -26,7 +26,15 @@ final class WriteAccount: Sendable {
     }
 
     static func clientBytes(in memory: MemoryBudget) -> Int {
-        min(memory.shareBytes(of: .writes) + memory.ceilingBytes(of: .writes), clientBytesMax)
+        min(totalBytes(in: memory) - reserveBytes(in: memory), clientBytesMax)
+    }
+
+    private static func totalBytes(in memory: MemoryBudget) -> Int {
+        memory.shareBytes(of: .writes) + memory.ceilingBytes(of: .writes)
+    }
+
+    private static func reserveBytes(in memory: MemoryBudget) -> Int {
+        min(memory.shareBytes(of: .writes) / 4, smallReserveBytesMax)
     }
 
     static func forwardedBytes(in memory: MemoryBudget) -> Int {
@@ -34,13 +42,15 @@ final class WriteAccount: Sendable {
     }
 
     /// Counts a proposal, unless there is no space for it. Any size is accepted while little else of its origin waits.
-    /// Threads that ask at the same moment may each succeed.
+    /// Once the reserve is used up too, an origin has one at a time. Threads that ask at once may each succeed.
     func admit(_ bytes: Int) -> Bool {
-        let small = smallBytes.load(ordering: .relaxed)
-        let total = small + largeBytes.load(ordering: .relaxed)
-        if total > bytesMax / 6, memory.usedBytes(of: .writes) + bytes > bytesMax {
-            let reserve = min(memory.shareBytes(of: .writes) / 4, Self.smallReserveBytesMax)
-            guard bytes <= MemoryBudget.smallBytesMax, small == 0 || small + bytes <= reserve else { return false }
+        if case let used = memory.usedBytes(of: .writes), used + bytes > bytesMax {
+            let (small, isSmall) = (smallBytes.load(ordering: .relaxed), bytes <= MemoryBudget.smallBytesMax)
+            let total = small + largeBytes.load(ordering: .relaxed)
+            let isReserved = total <= bytesMax / 6 || isSmall && small + bytes <= Self.reserveBytes(in: memory)
+            guard isReserved && used <= Self.totalBytes(in: memory) || (isSmall ? small : total) == 0 else {
+                return false
+            }
         }
         count(bytes, times: 1)
         return true
