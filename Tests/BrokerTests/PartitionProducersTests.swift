@@ -55,11 +55,11 @@ import Testing
         }
 
         /// Fills the table with new producers, and so evicts all others.
-        func crowd(from firstID: Int64 = 100) throws {
+        func crowd(from firstID: Int64 = 100, step: Int64 = 2) throws {
             var frames = FrameBatch()
             for number in 0..<UInt64(ProducerTable.producersMax) {
                 var batch = RecordBatch(
-                    producer: RecordBatch.Producer(id: firstID + 2 * Int64(number), epoch: 0, baseSequence: 0))
+                    producer: RecordBatch.Producer(id: firstID + step * Int64(number), epoch: 0, baseSequence: 0))
                 batch.append(key: nil, value: [7], timestamp: 1)
                 frames.append(
                     kind: .records, index: log.lastIndex + 1 + number, term: 1, baseOffset: log.nextOffset + number,
@@ -228,8 +228,19 @@ import Testing
         _ = try node.log.beginSegment()
         try node.write(RecordBatch.Producer())
         try node.log.trim(before: node.log.lastIndex)
-        let stranger = try #require(
-            stride(from: 100_001 as Int64, to: 101_000, by: 2).first { node.partition.trace(ofEvicted: $0) != nil })
+        let strangers = stride(from: 100_001 as Int64, to: 101_000, by: 2)
+        #expect(strangers.allSatisfy { node.partition.trace(ofEvicted: $0) == nil })
+        if case .propose = node.admit(Self.batch(100_001, 0)) {} else { Issue.record("it has never written") }
+    }
+
+    @Test func aFirstBatchThatTheFilterCannotTellIsJudgedByItsTime() throws {
+        let node = try Node(SimulatedFileSystem(seed: 9))
+        for round in 1...3 as ClosedRange<Int64> { try node.crowd(from: round << 24, step: 128) }
+        _ = try node.log.beginSegment()
+        try node.write(RecordBatch.Producer())
+        try node.log.trim(before: node.log.lastIndex)
+        let strangers = stride(from: (1 << 24) + 64 as Int64, to: (1 << 24) + 64_000, by: 128)
+        let stranger = try #require(strangers.first { node.partition.trace(ofEvicted: $0) != nil })
         let first = Self.batch(Int(stranger), 0)
         if case .refuse(.invalid(.forgottenProducer, _)) = node.admit(first, timestamp: 1) {
         } else {

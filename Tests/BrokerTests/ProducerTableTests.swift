@@ -206,6 +206,7 @@ import Testing
         let run: [UInt8] = [7, 7, 4, 6].flatMap { (first: UInt8) -> [UInt8] in [first, 0, 0, 0, 0, 0, 0, 0] }
         #expect(bytes[8] == 3 && Array(bytes[28..<32]) == [1, 0, 0, 0] && Array(bytes[32..<64]) == run)
         #expect(Array(bytes[64..<79]) == [2, 0, 5, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 1])
+        #expect(Array(bytes[79..<87]) == [0x80, 0, 0, 0, 0, 0, 0, 0])
         #expect(ProducerTable(encoded: bytes, for: Self.group) == table)
     }
 

@@ -36,7 +36,7 @@ struct EvictedProducers: Equatable, Sendable {
                 let history = ProducerHistory(epoch: epoch, batches: [last])
                 if !history.mayLack(producer) { return history.verdict(for: producer, count: count) }
             } else if isLater || producer.baseSequence == 0 && max(time, 0) - EvictedProducers.retryTimeMax > startTime {
-                // A joined run also covers producers that never wrote here, whose first batch must pass.
+                // A joined run may also cover producers that never wrote here, whose first batch must pass.
                 return .write
             }
             return .forgotten(producer)
@@ -46,14 +46,23 @@ struct EvictedProducers: Equatable, Sendable {
     /// The trace holds for every evicted producer among `ids`.
     private struct Run: Equatable, Sendable {
         let ids: ClosedRange<Int64>
+        /// Has the ``bit(of:)`` of each of those producers, so that a joined run covers few that never wrote.
+        let filter: UInt64
         let trace: Trace
 
+        static func bit(of id: Int64) -> UInt64 { 1 << UInt64(id & 63) }
+
+        func holds(_ id: Int64) -> Bool { ids.contains(id) && filter & Self.bit(of: id) != 0 }
+
+        func limited(to ids: ClosedRange<Int64>) -> Run { Run(ids: ids, filter: filter, trace: trace) }
+
         func joined(with next: Run) -> Run {
-            Run(ids: ids.lowerBound...next.ids.upperBound, trace: trace.joined(with: next.trace))
+            let ids = self.ids.lowerBound...next.ids.upperBound
+            return Run(ids: ids, filter: filter | next.filter, trace: trace.joined(with: next.trace))
         }
     }
 
-    /// The most runs, of 56 bytes each. A full index joins neighbours. That makes later searches longer, and a batch
+    /// The most runs, of 64 bytes each. A full index joins neighbours. That makes later searches longer, and a batch
     /// that the log can no longer judge may be refused.
     static let runsMax: Int = 8192
 
@@ -71,7 +80,7 @@ struct EvictedProducers: Equatable, Sendable {
     /// The producer's last batch before its eviction; nil if it was never evicted.
     func trace(of id: Int64) -> Trace? {
         let place = runs.partitioningIndex { $0.ids.upperBound >= id }
-        return place < runs.count && runs[place].ids.contains(id) ? runs[place].trace : nil
+        return place < runs.count && runs[place].holds(id) ? runs[place].trace : nil
     }
 
     mutating func insert(_ id: Int64, _ history: ProducerHistory, startTime: Int64) {
@@ -81,15 +90,15 @@ struct EvictedProducers: Equatable, Sendable {
         let last = history.newest
         let offsets = last.baseOffset..<last.baseOffset + UInt64(last.count)
         let own = Run(
-            ids: id...id,
+            ids: id...id, filter: Run.bit(of: id),
             trace: Trace(
                 offsets: offsets, epoch: history.epoch, sequence: last.firstSequence,
                 startTime: max(startTime, trace(of: id)?.startTime ?? .min), isExact: true))
         guard place < runs.count, runs[place].ids.contains(id) else { return runs.insert(own, at: place) }
         let old = runs[place]
         var parts = [own]
-        if old.ids.lowerBound < id { parts.insert(Run(ids: old.ids.lowerBound...id - 1, trace: old.trace), at: 0) }
-        if id < old.ids.upperBound { parts.append(Run(ids: id + 1...old.ids.upperBound, trace: old.trace)) }
+        if old.ids.lowerBound < id { parts.insert(old.limited(to: old.ids.lowerBound...id - 1), at: 0) }
+        if id < old.ids.upperBound { parts.append(old.limited(to: id + 1...old.ids.upperBound)) }
         runs.replaceSubrange(place...place, with: parts)
     }
 
@@ -121,6 +130,7 @@ struct EvictedProducers: Equatable, Sendable {
             writer.write(run.trace.sequence)
             writer.write(run.trace.startTime)
             writer.write(UInt8(run.trace.isExact ? 1 : 0))
+            writer.write(run.filter)
         }
     }
 
@@ -132,11 +142,12 @@ struct EvictedProducers: Equatable, Sendable {
                 let start = reader.read(UInt64.self), let end = reader.read(UInt64.self),
                 let epoch = reader.read(Int16.self), let sequence = reader.read(UInt32.self),
                 let time = reader.read(Int64.self), let exact = reader.read(UInt8.self), exact <= 1,
+                let filter = reader.read(UInt64.self),
                 first > runs.last?.ids.upperBound ?? -1, first <= last, start < end, end <= endOffset
             else { return nil }
             let trace = Trace(
                 offsets: start..<end, epoch: epoch, sequence: sequence, startTime: time, isExact: exact == 1)
-            runs.append(Run(ids: first...last, trace: trace))
+            runs.append(Run(ids: first...last, filter: filter, trace: trace))
         }
     }
 }

@@ -16,7 +16,7 @@ extension ProducerTable {
 
     /// Encodes the table with its partition's group id and a checksum. Equal tables have equal bytes.
     /// - Parameter withEvicted: whether all members can read versions 3 and 4. A table that was stored so stays so.
-    /// - Complexity: O(producers), at most 1.2 MB, and 1.7 MB more with transactions.
+    /// - Complexity: O(producers), at most 1.3 MB, and 1.7 MB more with transactions.
     package func encoded(for group: GroupID, withEvicted: Bool = false) -> [UInt8] {
         let hasEvicted = withEvicted || wasStoredWithEvicted
         let version: UInt32 = (transactions.isUsed ? 2 : 1) + (hasEvicted ? 2 : 0)
