@@ -271,7 +271,9 @@ import Testing
     func aJoinedRunRefusesTheRetryOfAFirstBatch(logIsEmpty: Bool, level: UInt32) throws {
         let fileSystem = SimulatedFileSystem(seed: 11)
         let before = try Node(fileSystem, level: level)
-        try before.write(Self.batch(100_001, 0), timestamp: 9)
+        // Only the newer format keeps this time.
+        let start = level == FeatureLevel.evictedProducers ? 3 * EvictedProducers.retryTimeMax : 1
+        try before.write(Self.batch(100_001, 0), timestamp: start)
         try before.files.flush()
         let node = try Node(fileSystem)
         #expect(node.offset(of: Self.batch(100_001, 0)) == 0)
@@ -280,7 +282,8 @@ import Testing
         if !logIsEmpty { try node.write(RecordBatch.Producer()) }
         try node.log.trim(before: node.log.lastIndex + (logIsEmpty ? 1 : 0))
         try #require(node.log.firstOffset > 0 && node.partition.trace(ofEvicted: 100_001)?.isExact == false)
-        for time in [9, 9 + EvictedProducers.retryTimeMax] {
+        #expect(node.partition.trace(ofEvicted: 100_001)?.startTime == start)
+        for time in [start, start + EvictedProducers.retryTimeMax] {
             if case .refuse(.invalid(.forgottenProducer, _)) = node.admit(Self.batch(100_001, 0), timestamp: time) {
             } else {
                 Issue.record("the retry is refused, also if its client has stamped it anew")

@@ -64,7 +64,7 @@ extension ProducerTable {
         self.init(endOffset: endOffset, transactions: transactions, evicted: version < 3 ? nil : evicted)
         var last: UInt64?
         for _ in 0..<count {
-            // Without a start time, any batch with sequence 0 may be a retry.
+            // The highest start time stands for an unknown one.
             guard let id = reader.read(Int64.self), id >= 0, self.history(of: id) == nil,
                 let startTime = version < 3 ? Int64.max : reader.read(Int64.self),
                 let history = ProducerHistory(&reader, below: endOffset),

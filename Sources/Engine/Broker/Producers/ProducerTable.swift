@@ -89,6 +89,10 @@ package struct ProducerTable: Sendable {
         guard producer.isIdempotent else { return }
         let startTime = producer.baseSequence == 0 ? time : .min
         guard let place = slotByID[producer.id] else {
+            // An unknown start time must not refuse first batches for ever. It lies before the eviction.
+            if slots.count == Self.producersMax, case let place = evictable, slots[place].startTime == .max {
+                slots[place].startTime = time
+            }
             return insert(producer.id, ProducerHistory(producer, count: count, at: baseOffset), startTime: startTime)
         }
         slots[place].startTime = max(slots[place].startTime, startTime)
