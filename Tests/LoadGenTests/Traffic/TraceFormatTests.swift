@@ -122,7 +122,8 @@ struct TraceFile {
         ("0\tget\ta\n", "needs commas or semicolons"), ("time,cmd,key\n0,get,a\n", "names 'op' and 'key'"),
         ("ts,op,key\n0,get,a\n", "has no column 'time'"), ("0,get,a\n1969-01-01T00:00:00Z,get,a\n", ":2: '1969"),
         (",,,\ntime,op,key,value_size\n0,set,a,9\n", ":2: the column 'value_size' would not be used; name it 'size'"),
-        ("time,op,key,size,ttl_seconds\n0,set,a,9,1\n", "name it 'ttl'"),
+        ("time,op,key,size,throttled,ttl_ms\n0,set,a,9,0,1\n", "'ttl_ms' would not be used; name it 'ttl' if it holds"),
+        ("time,op,key,key_size,valueSize\n0,set,a,1,9\n", "the column 'valueSize' would not be used"),
         ("", " has no read"), ("1.0 [0 lua] \"hset\" \"a\"\n", "only HSET"), ("op,key\nget,a\n", "--speed max"),
     ])
     func aBadLineIsNamed(text: String, expected: String) throws {

@@ -57,14 +57,18 @@ struct TraceTable {
     private func refuseMisnamedColumn() throws(InputError) {
         let lacksSize = places[.size] == nil && places[.value] == nil
         let wanted = [
-            ("size", lacksSize, ["size", "bytes", "length"]), ("ttl", places[.ttl] == nil, ["ttl", "expir"]),
+            ("size", "the value's bytes", lacksSize, ["size", "bytes", "length"]),
+            ("ttl", "seconds", places[.ttl] == nil, ["ttl", "expir"]),
         ]
-        for (name, isMissing, words) in wanted where isMissing {
-            guard let found = ignored.first(where: { words.contains(where: $0.lowercased().contains) }) else {
-                continue
+        for (name, content, isMissing, stems) in wanted where isMissing {
+            for column in ignored {
+                let words = column.lowercased().split { !$0.isLetter }
+                let isMeant = words.contains { word in stems.contains { word.hasPrefix($0) || word == "value" + $0 } }
+                guard isMeant, !words.contains("key") else { continue }
+                throw InputError(
+                    "the column \(TypedValue.quoted(column)) would not be used; name it '\(name)' if it holds "
+                        + "\(content), or remove it")
             }
-            throw InputError(
-                "the column \(TypedValue.quoted(found)) would not be used; name it '\(name)', or remove it")
         }
     }
 
