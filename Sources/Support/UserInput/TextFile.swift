@@ -41,7 +41,7 @@ package enum TextFile {
 
     /// Reads and decodes a file or a pipe of at most `bytesMax` bytes. The path may begin with `~`.
     package static func read(_ path: String, bytesMax: Int) throws(InputError) -> [UInt8] {
-        try read(path, bytesMax: bytesMax) { _ in false }
+        try read(path, bytesMax: bytesMax, isLast: nil)
     }
 
     /// Reads and decodes the first line, without its end (LF, CRLF or CR). The line has at most `bytesMax` bytes.
@@ -57,7 +57,7 @@ package enum TextFile {
 
     /// Reads to the end of the file, or to the end of the first chunk that `isLast` accepts.
     private static func read(
-        _ path: String, bytesMax: Int, isLast: (ArraySlice<UInt8>) -> Bool
+        _ path: String, bytesMax: Int, isLast: ((ArraySlice<UInt8>) -> Bool)?
     ) throws(InputError) -> [UInt8] {
         let descriptor = open(try TypedValue.path(path), O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw unreadable(path, code: errno) }
@@ -65,9 +65,8 @@ package enum TextFile {
         let tooLarge = InputError("\(shown(path)) has more than \(bytesMax) bytes; is it the right one?")
         // A pipe has no size, so its bytes are counted too.
         var status = stat()
-        if fstat(descriptor, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > bytesMax {
-            throw tooLarge
-        }
+        let isFile = fstat(descriptor, &status) == 0 && status.st_mode & S_IFMT == S_IFREG
+        if isLast == nil, isFile, status.st_size > bytesMax { throw tooLarge }
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: chunkBytes)
         while true {
@@ -76,7 +75,7 @@ package enum TextFile {
             guard count >= 0 else { throw unreadable(path, code: errno) }
             guard count <= bytesMax - bytes.count else { throw tooLarge }
             bytes += chunk[..<count]
-            if count == 0 || isLast(chunk[..<count]) { break }
+            if count == 0 || isLast?(chunk[..<count]) == true { break }
         }
         do {
             return try decode(bytes)

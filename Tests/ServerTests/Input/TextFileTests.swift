@@ -58,6 +58,8 @@ enum SavedText: CaseIterable {
         let path = try saved.write("first\r\nand a longer line\r\n", as: "text", in: folder)
         #expect(try TextFile.firstLine(path, bytesMax: 5) == Array("first".utf8))
         #expect(throws: InputError.self) { try TextFile.firstLine(path, bytesMax: 4) }
+        let long = try saved.write("first\n" + String(repeating: "x", count: 200_000), as: "long", in: folder)
+        #expect(try TextFile.firstLine(long, bytesMax: 5) == Array("first".utf8))
     }
 
     @Test func latin1IsRefusedByLine() {
