@@ -18,6 +18,7 @@ final class HealthOracle {
     private var doubts: [NodeID: (since: UInt64, servedCount: Int, epoch: Int)] = [:]
     /// Since when each healthy leader has had entries after its commit index, and that index.
     private var standstills: [NodeID: (since: UInt64, commitIndex: LogIndex)] = [:]
+    private var excused: Set<NodeID> = []
     private var nextProbe: UInt64 = 0
     private(set) var servedCount: Int = 0
 
@@ -27,14 +28,17 @@ final class HealthOracle {
     var hasDoubts: Bool { doubts.values.contains { site.world.now > $0.since + SimulatedTime.second } }
 
     /// The node has called itself stalled, if only between two probes. Another fault may follow, and takes its own time
-    /// to notice.
-    func noteStall(of server: SimulatedServer) { doubts[server.id] = nil }
+    /// to notice. That excuses it once until it serves again.
+    func noteStall(of server: SimulatedServer) { if excused.insert(server.id).inserted { doubts[server.id] = nil } }
 
     func advance() {
         let now = site.world.now
         guard now >= nextProbe else { return }
         nextProbe = now + Self.interval
-        for (id, _) in served.drain() { (doubts[id], servedCount) = (nil, servedCount + 1) }
+        for (id, _) in served.drain() {
+            (doubts[id], servedCount) = (nil, servedCount + 1)
+            excused.remove(id)
+        }
         doubts = doubts.filter { doubt in site.servers.contains { $0.id == doubt.key } }
         for server in site.servers {
             watchCommits(of: server)

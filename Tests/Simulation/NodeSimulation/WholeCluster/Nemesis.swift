@@ -1,11 +1,13 @@
 // Breaks the cluster with the faults of the plan, and ends each after a while or when it is told to. Damage never ends:
 // the cluster must mend it, or call the operator if no replica of a group is whole.
 import Base
-import Cluster
 import FileIO
 import Raft
 import SegmentedLog
 import SimulatedIO
+import StrataNode
+
+@testable import Cluster
 
 final class Nemesis {
     /// The forms of faults that the story counts besides the faults themselves.
@@ -38,7 +40,7 @@ final class Nemesis {
     private lazy var fragile: [NodeID] = site.servers.map(\.id).shuffled(using: &world.random)
         .suffix(site.plan.fragileCount)
     private(set) var damaged: Set<NodeID> = []
-    /// The nodes that have given a replica up. A read error that outlasts the scrub does that too.
+    /// The nodes that have given a replica up, until it has caught up. Lasting read errors cause that too.
     private var rebuilt: Set<NodeID> = []
     private var flips: [(node: NodeID, path: String, position: UInt64)] = []
     /// Whether a start has cut a flipped bit off as a torn write. No node can tell the two apart (decision 34).
@@ -94,6 +96,10 @@ final class Nemesis {
         noteMembers()
         let (suffering, configurations) = (active.map(\.server), members.values.joined())
         var broken: [SimulatedServer] = []
+        for server in site.running where server.node.node?.statuses.outages.isEmpty == true {
+            let groups = server.node.node?.host.groups.all ?? []
+            if !groups.contains(where: { $0.core.isRecovering }) { rebuilt.remove(server.id) }
+        }
         for server in suffering + site.servers.shuffled(using: &world.random) {
             guard site.servers.contains(where: { $0 === server }), !broken.contains(where: { $0 === server }) else {
                 continue
