@@ -35,7 +35,7 @@ struct EvictedProducers: Equatable, Sendable {
                     firstSequence: sequence, count: UInt32(clamping: offsets.count), baseOffset: offsets.lowerBound)
                 let history = ProducerHistory(epoch: epoch, batches: [last])
                 if !history.mayLack(producer) { return history.verdict(for: producer, count: count) }
-            } else if isLater || producer.baseSequence == 0 && max(time, 0) - EvictedProducers.retryTimeMax > startTime {
+            } else if isLater || producer.baseSequence == 0 && max(time, 0) - retryTimeMax > startTime {
                 // A joined run may also cover producers that never wrote here, whose first batch must pass.
                 return .write
             }
