@@ -218,17 +218,18 @@ import Testing
         let segment = try #require(unsettled.first { $0.hasPrefix("data/\(TopicOracle.topic)-") })
         let folder = node.fileSystem.directory(of: segment)
         let copy = try DiskImage(of: folder, on: node.fileSystem)
-        func startAlone() throws -> [String] {
-            run.cluster.isolated = [node.member.id]
+        // A node opens its partitions only with a majority, and rebuilds one at once if all peers answer.
+        func startWithOnePeer() throws -> [String] {
+            run.cluster.isolated = [run.cluster.nodes[2].member.id]
             try node.start()
             run.world.run(for: 5 * Self.second)
             return (node.node?.statuses.outages ?? []).map { "data/\($0.name)" }
         }
         node.fileSystem.failReads(.max, pathSuffixes: [segment])
-        #expect(try startAlone() == [folder])
+        #expect(try startWithOnePeer() == [folder])
         node.crash()
         try copy.restore(folder, on: node.fileSystem)
-        #expect(try startAlone() == [folder], "seed \(seed): it would vote without entries that it acknowledged")
+        #expect(try startWithOnePeer() == [folder], "seed \(seed): it would vote without entries that it had")
         try run.check(seed)
     }
 
