@@ -21,7 +21,7 @@ private final class TestClock: Sendable {
 /// A coordinator on a simulated disk, fed entry by entry.
 private final class Bench {
     let disk = SimulatedFileSystem(seed: 1)
-    let store: any KeyValueStore
+    let store: any StorageEngine
     let coordinator: Coordinator
     let machine: GroupsMachine
     private(set) var index: UInt64 = 0

@@ -13,7 +13,7 @@ import Testing
 /// A machine over a store, fed entry by entry.
 private final class Bench {
     let machine: KeyValueMachine
-    let store: any KeyValueStore
+    let store: any StorageEngine
     let diagnostics = Diagnostics()
     private(set) var index: UInt64 = 0
 

@@ -32,13 +32,13 @@ final class KeyspaceReplica {
 
     private static func open(
         _ engine: StorageEngineKind, _ system: SimulatedFileSystem
-    ) throws(StorageError) -> any KeyValueStore {
+    ) throws(StorageError) -> any StorageEngine {
         var options = StoreOptions()
         options.lsm.memtableBytes = 256 << 10
         return try openStore(kind: engine, directory: "kv", fileSystem: system, options: options)
     }
 
-    private static func machine(_ store: any KeyValueStore, _ limits: ApplyLimits) throws -> KeyValueMachine {
+    private static func machine(_ store: SwitchableStore, _ limits: ApplyLimits) throws -> KeyValueMachine {
         let machine = try KeyValueMachine(
             store: store, clock: { 0 }, wallClock: AgreedClock(of: nil, wall: { 77 }), seed: 1)
         machine.limits = limits

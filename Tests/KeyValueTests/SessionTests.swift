@@ -14,7 +14,7 @@ import Testing
 private final class Fed {
     let fileSystem: SimulatedFileSystem
     let engine: StorageEngineKind
-    private(set) var store: any KeyValueStore
+    private(set) var store: any StorageEngine
     var machine: KeyValueMachine
     private var limits: SessionLimits
     private(set) var index: UInt64 = 0
@@ -29,7 +29,7 @@ private final class Fed {
         machine = try KeyValueMachine(store: store, limits: limits, clock: { 0 })
     }
 
-    private static func open(_ engine: StorageEngineKind, _ system: SimulatedFileSystem) throws -> any KeyValueStore {
+    private static func open(_ engine: StorageEngineKind, _ system: SimulatedFileSystem) throws -> any StorageEngine {
         try openStore(kind: engine, directory: "kv", fileSystem: system, options: StoreOptions())
     }
 

@@ -23,7 +23,7 @@ private final class QueuedTasks: BlockingExecutor {
 
 /// A store's history in chunks of 100 changes. It counts the rows that it walks.
 private final class CountedHistory: WatchHistory {
-    let store: any KeyValueStore
+    let store: any StorageEngine
     let index: ChangeIndex
     let revision: UInt64
     let visited = Atomic(0)

@@ -8,7 +8,7 @@ import Testing
 
 /// Writes rows as the format describes them, and remembers what readers must see.
 private final class RowBench {
-    let store: any KeyValueStore
+    let store: any StorageEngine
     var state = KeyspaceState(marker: 0x1122_3344_5566_7788, base: 5)
     var newest: [[UInt8]: KeyRecord] = [:]
     var past: [UInt64: [KeyRecord]] = [:]
@@ -82,7 +82,7 @@ final class CountedRows: RowSource {
     var visited = 0
     var starts: [[UInt8]] = []
 
-    init(_ store: any KeyValueStore) { rows = StoreRows(store) }
+    init(_ store: any StorageEngine) { rows = StoreRows(store) }
 
     func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? { try rows.row(key) }
 

@@ -10,7 +10,7 @@ import Testing
 
 /// Writes numbered keys to a store of either engine.
 struct NumberedKeys {
-    let store: any KeyValueStore
+    let store: any StorageEngine
 
     func write(_ fill: (inout WriteBatch) throws -> Void) throws {
         var batch = WriteBatch()

@@ -18,7 +18,7 @@ import Testing
         return options
     }
 
-    static func fill(_ store: any KeyValueStore, _ indexes: ClosedRange<UInt64>) throws {
+    static func fill(_ store: any StorageEngine, _ indexes: ClosedRange<UInt64>) throws {
         for index in indexes {
             var batch = WriteBatch()
             try batch.put(key: Array("key-\(index % 50)".utf8), value: Array("value-\(index)".utf8))

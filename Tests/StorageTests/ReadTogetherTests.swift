@@ -9,7 +9,7 @@ import Testing
 
 @Suite(.shared) struct ReadTogetherTests {
     /// The values of the first keys, as far as the store passes them on and `room` allows.
-    private func read(_ keys: [[UInt8]], from store: any KeyValueStore, room: Int = .max) -> [[UInt8]?] {
+    private func read(_ keys: [[UInt8]], from store: any StorageEngine, room: Int = .max) -> [[UInt8]?] {
         var values: [[UInt8]?] = []
         let count = Array(keys.joined()).withUnsafeBytes { joined in
             var end = 0

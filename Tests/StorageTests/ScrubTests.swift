@@ -13,11 +13,11 @@ struct SmallStore {
 
     let system: SimulatedFileSystem = SimulatedFileSystem(seed: 1)
     let kind: StorageEngineKind
-    let store: any KeyValueStore
+    let store: any StorageEngine
 
     init(_ kind: StorageEngineKind) throws { (self.kind, store) = (kind, try Self.open(kind, system)) }
 
-    static func open(_ kind: StorageEngineKind, _ system: any FileSystem) throws(StorageError) -> any KeyValueStore {
+    static func open(_ kind: StorageEngineKind, _ system: any FileSystem) throws(StorageError) -> any StorageEngine {
         var options = StoreOptions()
         (options.lsm, options.hashLog) = (CompactionTests.options(), HashLogStoreTests.options())
         return try openStore(kind: kind, directory: folder, fileSystem: system, options: options)
@@ -43,7 +43,7 @@ struct SmallStore {
 @Suite(.shared) struct ScrubTests {
     /// Runs the rest of a pass, and returns the bytes that it has read.
     @discardableResult
-    private static func finish(_ store: any KeyValueStore, from position: ScrubPosition = ScrubPosition())
+    private static func finish(_ store: any StorageEngine, from position: ScrubPosition = ScrubPosition())
         throws(StorageError) -> Int
     {
         var (position, total) = (position, 0)

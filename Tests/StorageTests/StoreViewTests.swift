@@ -11,7 +11,7 @@ import Testing
 @Suite(.shared) struct StoreViewTests {
     private let disk = SimulatedFileSystem(seed: 1)
 
-    private func open(_ engine: StorageEngineKind, _ folder: String = "kv") throws(StorageError) -> any KeyValueStore {
+    private func open(_ engine: StorageEngineKind, _ folder: String = "kv") throws(StorageError) -> any StorageEngine {
         var options = StoreOptions()
         options.lsm.memtableBytes = LSMOptions.memtableBytesMin
         options.lsm.memtableHashIndex = true
@@ -20,7 +20,7 @@ import Testing
         return try openStore(kind: engine, directory: folder, fileSystem: disk, options: options)
     }
 
-    private func write(to store: any KeyValueStore, _ fill: (inout WriteBatch) -> Void) throws {
+    private func write(to store: any StorageEngine, _ fill: (inout WriteBatch) -> Void) throws {
         var batch = WriteBatch()
         fill(&batch)
         _ = try store.apply(batch, at: LogPosition(index: store.applied.index + 1, term: 1))

@@ -11,7 +11,7 @@ import Testing
 @Suite(.shared) struct TightDiskTests {
     private static let capacity = 4 << 20
 
-    private func open(_ kind: StorageEngineKind, _ system: SimulatedFileSystem) throws -> any KeyValueStore {
+    private func open(_ kind: StorageEngineKind, _ system: SimulatedFileSystem) throws -> any StorageEngine {
         var options = StoreOptions()
         (options.lsm.memtableBytes, options.lsm.tableBytes, options.lsm.levelBaseBytes) = (32 << 10, 16 << 10, 64 << 10)
         (options.hashLog.fileBytes, options.hashLog.writeBufferBytes) = (32 << 10, 4096)
@@ -30,7 +30,7 @@ import Testing
         try file.truncate(to: UInt64(Int(file.size()) + freeBytes(system) - bytes))
     }
 
-    private func maintain(_ store: any KeyValueStore, calls: Int) throws {
+    private func maintain(_ store: any StorageEngine, calls: Int) throws {
         for _ in 0..<calls {
             do throws(StorageError) {
                 _ = try store.performMaintenance()

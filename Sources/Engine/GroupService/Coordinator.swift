@@ -14,7 +14,7 @@ package final class Coordinator: Sendable {
     /// The Raft group that replicates it.
     package let group: GroupID
     /// The durable state. The caller must run its `performMaintenance()` regularly.
-    package let store: any KeyValueStore
+    package let store: any StorageEngine
 
     private struct State {
         var groups: GroupCoordinator
@@ -36,7 +36,7 @@ package final class Coordinator: Sendable {
 
     /// Loads a coordinator from its store. `clock` returns monotonic nanoseconds.
     package init(
-        number: UInt32, group: GroupID, store: any KeyValueStore, limits: GroupLimits = GroupLimits(),
+        number: UInt32, group: GroupID, store: any StorageEngine, limits: GroupLimits = GroupLimits(),
         clock: @escaping @Sendable () -> UInt64
     ) throws(StorageError) {
         self.number = number
@@ -49,7 +49,7 @@ package final class Coordinator: Sendable {
     }
 
     /// Checks that a coordinator can be loaded from a store.
-    package static func check(_ store: any KeyValueStore) throws(StorageError) {
+    package static func check(_ store: any StorageEngine) throws(StorageError) {
         _ = try GroupStore.load(store, limits: GroupLimits())
     }
 

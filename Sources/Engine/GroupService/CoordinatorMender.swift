@@ -8,7 +8,7 @@ package final class CoordinatorMender: SalvageMender {
 
     package func note(value: UnsafeRawBufferPointer) {}
 
-    package func missingRows(in store: any KeyValueStore) throws(StorageError) -> WriteBatch {
+    package func missingRows(in store: any StorageEngine) throws(StorageError) -> WriteBatch {
         try GroupStore.missingGroups(in: store)
     }
 }

@@ -7,7 +7,7 @@ extension GroupStore {
     /// The groups that are read at a time.
     private static let archivePageCount: Int = 64
 
-    static func loadArchive(_ store: any KeyValueStore) throws(StorageError) -> GroupArchive {
+    static func loadArchive(_ store: any StorageEngine) throws(StorageError) -> GroupArchive {
         let (groups, deadlines) = (GroupArchive.groupKeys, GroupArchive.deadlineKeys)
         guard try !store.scan(from: groups.from, to: deadlines.to, limit: 1).isEmpty else { return GroupArchive() }
         let first = try store.scan(from: deadlines.from, to: deadlines.to, limit: 1).first
@@ -16,7 +16,7 @@ extension GroupStore {
 
     /// Reads the archived group whose name has exactly these bytes.
     static func archived(
-        spelled name: String, in store: any KeyValueStore, beside groups: GroupCoordinator
+        spelled name: String, in store: any StorageEngine, beside groups: GroupCoordinator
     ) throws(StorageError) -> ArchivedGroup? {
         guard groups.archive.earliestDeadline != nil, name.utf8.count <= GroupLimits.groupNameBytesMax else {
             return nil
@@ -28,7 +28,7 @@ extension GroupStore {
     }
 
     /// Calls `body` with each archived group. The store must have all changes.
-    static func visitArchive(_ store: any KeyValueStore, _ body: (ArchivedGroup) -> Void) throws(StorageError) {
+    static func visitArchive(_ store: any StorageEngine, _ body: (ArchivedGroup) -> Void) throws(StorageError) {
         var from = GroupArchive.groupKeys.from
         while true {
             let page = try store.scan(from: from, to: GroupArchive.groupKeys.to, limit: archivePageCount)
@@ -40,7 +40,7 @@ extension GroupStore {
 
     /// Expires the first archived groups that are due. The store must have all changes.
     static func sweepArchive(
-        _ store: any KeyValueStore, of groups: inout GroupCoordinator, at time: UInt64
+        _ store: any StorageEngine, of groups: inout GroupCoordinator, at time: UInt64
     ) throws(StorageError) {
         guard let earliest = groups.archive.earliestDeadline, earliest <= time else { return }
         let (from, to) = GroupArchive.deadlineKeys

@@ -14,7 +14,7 @@ enum GroupStore {
     /// Loads all groups, all transactional ids and the latest time.
     /// - Throws: ``StorageError/corruption(path:position:detail:)`` for a record that can't be read.
     static func load(
-        _ store: any KeyValueStore, limits: GroupLimits
+        _ store: any StorageEngine, limits: GroupLimits
     ) throws(StorageError) -> (groups: GroupCoordinator, transactions: TransactionCoordinator, time: UInt64) {
         var records = try store.scan(from: IDArchive.firstAgeKey, to: IDArchive.keys.to, limit: 1)
         try read(store, from: [], to: GroupArchive.groupKeys.from, into: &records)
@@ -42,7 +42,7 @@ enum GroupStore {
     }
 
     /// Returns the records of groups that a salvaged store has lost, although it has their offsets.
-    static func missingGroups(in store: any KeyValueStore) throws(StorageError) -> WriteBatch {
+    static func missingGroups(in store: any StorageEngine) throws(StorageError) -> WriteBatch {
         var records: [KeyValue] = []
         try read(store, from: GroupArchive.deadlineKeys.to, to: nil, into: &records)
         var time = ByteReader((try store.get(timeKey) ?? [])[...])
@@ -51,7 +51,7 @@ enum GroupStore {
     }
 
     private static func read(
-        _ store: any KeyValueStore, from first: [UInt8], to end: [UInt8]?, into records: inout [KeyValue]
+        _ store: any StorageEngine, from first: [UInt8], to end: [UInt8]?, into records: inout [KeyValue]
     ) throws(StorageError) {
         var from = first
         while true {
@@ -65,7 +65,7 @@ enum GroupStore {
     /// Reads a transactional id from the archive, even if it has expired.
     /// - Parameter unwritten: a change of its record that the store does not have yet.
     static func archived(
-        _ name: String, in store: any KeyValueStore, unwritten: GroupChange?
+        _ name: String, in store: any StorageEngine, unwritten: GroupChange?
     ) throws(StorageError) -> TransactionalID? {
         let record = unwritten != nil ? unwritten?.value : try store.get(IDArchive.key(of: name))
         guard let record else { return nil }
@@ -74,7 +74,7 @@ enum GroupStore {
     }
 
     /// Calls `body` with each archived id, also those that have expired, until it returns false.
-    static func visitArchivedIDs(_ store: any KeyValueStore, _ body: (TransactionalID) -> Bool) throws(StorageError) {
+    static func visitArchivedIDs(_ store: any StorageEngine, _ body: (TransactionalID) -> Bool) throws(StorageError) {
         var from = IDArchive.keys.from
         while true {
             let page = try store.scan(from: from, to: IDArchive.firstAgeKey, limit: pageCount)

@@ -84,16 +84,3 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
     /// The numbers of keys on this node; nil if the store could not be opened.
     var census: KeyCensus? { get }
 }
-
-extension KeyValueBatchService {
-    package func finishShortWrite(maySync: Bool, after propose: () -> Void) { propose() }
-    package var readsAtOnce: Bool { false }
-    package func withValuesAtOnce(
-        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
-    ) -> Int { 0 }
-    package var keepsHistory: Bool { false }
-    package var lacksWholeTransactions: Bool { false }
-    package var census: KeyCensus? { nil }
-    package func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? { nil }
-    package func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? { nil }
-}

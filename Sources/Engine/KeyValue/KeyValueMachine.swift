@@ -12,8 +12,7 @@ package import Storage
 
 /// Applies the key-value group's entries to a store, and deduplicates session writes.
 package final class KeyValueMachine: StateMachine {
-    let store: any KeyValueStore
-    private let switchable: SwitchableStore?
+    let store: SwitchableStore
     /// The results of the last applied command list; empty after a plain write batch.
     private(set) package var answers: [Result<UInt64, RequestError>] = []
     /// The bytes of those results, by position. It ends with the last result that has bytes.
@@ -47,24 +46,23 @@ package final class KeyValueMachine: StateMachine {
     /// Counts the sessions and the leases. They are replicated, so the budget never limits them.
     private let tables: MemoryGrant
 
-    /// Creates the state machine and loads the sessions from the store.
-    ///
-    /// `snapshots` is nil for a store that is never sent. `clock` returns monotonic nanoseconds; no applied state
-    /// depends on it, except through the time that this node writes into entries while it leads.
+    /// Creates the state machine of a store that is never sent or replaced.
     package convenience init(
-        store: any KeyValueStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
-        diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64
+        store: any StorageEngine, limits: SessionLimits = SessionLimits(), diagnostics: Diagnostics = Diagnostics(),
+        clock: @escaping @Sendable () -> UInt64
     ) throws(StorageError) {
         try self.init(
-            store: store, snapshots: snapshots, limits: limits, diagnostics: diagnostics, clock: clock,
+            store: SwitchableStore(store), limits: limits, diagnostics: diagnostics, clock: clock,
             wallClock: AgreedClock(of: nil), seed: UInt64.random(in: 0...UInt64.max))
     }
 
+    /// Creates the state machine and loads the sessions from the store.
     /// - Parameters:
+    ///   - clock: monotonic nanoseconds. Applied state depends on it only through the entries that this node stamps.
     ///   - wallClock: read only while this node leads.
     ///   - seed: gives the marker of records, so clients must not be able to guess it.
     package init(
-        store: any KeyValueStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
+        store: SwitchableStore, snapshots: (any SnapshotStore)? = nil, limits: SessionLimits = SessionLimits(),
         diagnostics: Diagnostics = Diagnostics(), clock: @escaping @Sendable () -> UInt64,
         wallClock: AgreedClock, seed: UInt64, ringBytes: Int = WatchLimits.ringBytes,
         memory: MemoryBudget = .unlimited, applyLimits: ApplyLimits = ApplyLimits()
@@ -75,7 +73,6 @@ package final class KeyValueMachine: StateMachine {
         chains = try ChainTable(store: store)
         self.store = store
         self.limits = applyLimits
-        switchable = store as? SwitchableStore
         self.diagnostics = diagnostics
         self.wallClock = wallClock
         status = KeyspaceStatus(clock: clock)
@@ -91,13 +88,13 @@ package final class KeyValueMachine: StateMachine {
         adopt(stored)
         status.saw(time: sessions.latestTime)
         // Readers see a received store before the host calls `didInstallSnapshot`.
-        switchable?.observeReplacement { [status] (new) throws(StorageError) in
+        store.observeReplacement { [status] (new) throws(StorageError) in
             try status.learnMarker(from: new)
         }
     }
 
     /// Checks that the sessions, the leases and the state of the keys can be loaded from a store.
-    package static func check(_ store: any KeyValueStore) throws(StorageError) {
+    package static func check(_ store: any StorageEngine) throws(StorageError) {
         _ = try SessionTable(limits: SessionLimits(), store: store)
         _ = try ChainTable(store: store)
         _ = try KeyspaceStatus.Stored(store)
@@ -197,15 +194,12 @@ package final class KeyValueMachine: StateMachine {
         if steps != tables.bytes { tables.resize(to: steps) }
     }
 
-    /// The store behind `store`, whose calls take no lock. It is never replaced while an entry is applied.
-    private var current: any KeyValueStore { switchable?.current ?? store }
-
     /// The most bytes that the host's thread applies in one turn.
     static let bytesPerTurn = 64 * 1024
 
     /// Whether the host's thread may apply the entry: it must fit the turn's byte budget and need no disk access.
     package func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
-        let store = current
+        let store = store.current
         guard store.appliesInMemory, bytes + entry.payload.count <= Self.bytesPerTurn else { return false }
         guard store.applied.index == applied, state?.hasHistory != true else { return false }
         guard CommandList.isList(entry.payload) else {
@@ -220,7 +214,8 @@ package final class KeyValueMachine: StateMachine {
     package func apply(_ entry: CommittedEntry) throws(StateMachineFailure) -> Result<UInt64, RequestError> {
         if !answers.isEmpty { (answers, answerBytes) = ([], []) }
         let position = LogPosition(index: entry.index, term: entry.term)
-        let store = current
+        // It is never replaced while an entry is applied, so its calls need no lock.
+        let store = store.current
         var writtenBytes = entry.payload.count
         defer { owedNanoseconds += store.writeDelayNanoseconds(bytes: writtenBytes) }
         do throws(StorageError) {

@@ -179,7 +179,7 @@ extension ReplicatedKeyValue {
     /// that may be long is first tried as a short one, and only queues there if it is not.
     /// - Parameter earlier: the time of the last attempt, so that no further keys expire; and the number of attempts.
     private func read(
-        _ request: KeyspaceRequest, from store: any KeyValueStore, after earlier: (now: Int64, count: Int)? = nil,
+        _ request: KeyspaceRequest, from store: any StorageEngine, after earlier: (now: Int64, count: Int)? = nil,
         wasTried: Bool = false, unless isAbandoned: @escaping @Sendable () -> Bool,
         completion: @escaping @Sendable (Result<KeyspaceAnswer, RequestError>) -> Void
     ) {
@@ -299,7 +299,7 @@ private struct RowsInMemory: RowSource {
     private static let rowBytesMax: Int = 16 * 1024
     private static let needsReader: KeyspaceError = .storage(.damagedRow("a row that is not in memory"))
 
-    let store: any KeyValueStore
+    let store: any StorageEngine
 
     func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
         var (row, isSmall): ([UInt8]?, Bool) = (nil, true)

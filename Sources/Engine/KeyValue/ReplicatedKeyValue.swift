@@ -10,8 +10,7 @@ import Synchronization
 package final class ReplicatedKeyValue: Sendable {
     let inbox: HostInbox
     private let counters: HostCounters
-    package let store: (any KeyValueStore)?
-    private let switchable: SwitchableStore?
+    package let store: SwitchableStore?
     let blocking: any BlockingExecutor
     /// Runs reads that walk many keys.
     let scanning: any BlockingExecutor
@@ -31,13 +30,12 @@ package final class ReplicatedKeyValue: Sendable {
     ///   - status: that of the store's state machine.
     ///   - scanning: runs reads that walk many keys, so that they don't delay those on `blocking`.
     package init(
-        inbox: HostInbox, store: (any KeyValueStore)?, status: KeyspaceStatus?, watches: WatchHub?,
+        inbox: HostInbox, store: SwitchableStore?, status: KeyspaceStatus?, watches: WatchHub?,
         blocking: any BlockingExecutor, scanning: any BlockingExecutor, wallClock: AgreedClock
     ) {
         self.inbox = inbox
         counters = inbox.counters
         self.store = store
-        switchable = store as? SwitchableStore
         self.status = status ?? KeyspaceStatus(clock: { 0 })
         followsMachine = status != nil
         self.watches = watches
@@ -49,7 +47,7 @@ package final class ReplicatedKeyValue: Sendable {
     }
 
     /// The store for a read of a client; nil while it is rebuilt. A read may have been confirmed before that began.
-    var readable: (any KeyValueStore)? { switchable == nil ? store : switchable?.readable }
+    var readable: (any StorageEngine)? { store?.readable }
 
     /// Runs `body` once the local store is fresh enough for one read.
     func afterConfirming<Value>(
@@ -186,7 +184,7 @@ extension ReplicatedKeyValue: KeyValueBatchService {
 
     /// Reads a key, and adds its stored size to `bytes`. Nil if it is past its deadline. Blocks.
     private func value(
-        of key: [UInt8], in store: any KeyValueStore, counting bytes: inout Int
+        of key: [UInt8], in store: any StorageEngine, counting bytes: inout Int
     ) -> Result<[UInt8]?, RequestError>? {
         do throws(StorageError) {
             guard var value = try store.get(key) else { return .success(nil) }

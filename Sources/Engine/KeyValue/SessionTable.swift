@@ -21,7 +21,7 @@ struct SessionTable {
     }
 
     /// Loads the sessions from a store.
-    init(limits: SessionLimits, store: any KeyValueStore) throws(StorageError) {
+    init(limits: SessionLimits, store: any StorageEngine) throws(StorageError) {
         self.init(limits: limits)
         guard let stored = try store.get(Self.countKey) else { return }
         var reader = ByteReader(stored[...])

@@ -22,7 +22,7 @@ extension GroupOpener {
         /// The maximum bytes of log kept for lagging members.
         var logRetainedBytesMax = UInt64.max
         /// Checks that the group's state machine can load from a store.
-        var check: @Sendable (any KeyValueStore) throws(StorageError) -> Void
+        var check: @Sendable (any StorageEngine) throws(StorageError) -> Void
 
         /// The store that the group has run with, if it is opened again. Its holders keep it, and its content is
         /// replaced.
@@ -128,7 +128,7 @@ extension GroupOpener {
 
     func openStore(_ place: StorePlace) throws(NodeError) -> SwitchableStore {
         do throws(StorageError) {
-            func open() throws(StorageError) -> any KeyValueStore {
+            func open() throws(StorageError) -> any StorageEngine {
                 try Storage.openStore(
                     kind: place.engine, directory: place.storeFolder, fileSystem: fileSystem, options: place.options)
             }
@@ -153,7 +153,7 @@ extension GroupOpener {
     }
 
     /// Describes the gap between the store's files and the log; nil when the log goes on where they end.
-    private static func gap(between store: any KeyValueStore, and log: SegmentedLog) -> String? {
+    private static func gap(between store: any StorageEngine, and log: SegmentedLog) -> String? {
         let flushed = store.flushed.index
         if log.firstIndex > flushed + 1 {
             return

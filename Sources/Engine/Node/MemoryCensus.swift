@@ -13,14 +13,14 @@ package final class MemoryCensus: Sendable {
     /// node's tables.
     static let groupBytes: Int = 16 << 10
 
-    private let store: (any KeyValueStore)?
+    private let store: (any StorageEngine)?
     private let coordinators: ReplicatedGroups
     private let statuses: StatusTable
     private let topics: TopicTable
     private let counted: Mutex<(stores: MemoryGrant, groups: MemoryGrant)>
 
     init(
-        store: (any KeyValueStore)?, coordinators: ReplicatedGroups, statuses: StatusTable, topics: TopicTable,
+        store: (any StorageEngine)?, coordinators: ReplicatedGroups, statuses: StatusTable, topics: TopicTable,
         memory: MemoryBudget
     ) {
         (self.store, self.coordinators, self.statuses, self.topics) = (store, coordinators, statuses, topics)

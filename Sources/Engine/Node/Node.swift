@@ -95,7 +95,7 @@ package final class Node {
     /// The users and roles of the cluster.
     package let access: ReplicatedAccess
     /// The key-value group's store; nil if its files could not be opened.
-    package let store: (any KeyValueStore)?
+    package let store: SwitchableStore?
     /// The cluster's topics and this node's open partitions.
     package let topics: TopicTable
     /// The latest status of each group, readable from any thread.

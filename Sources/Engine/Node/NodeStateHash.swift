@@ -54,7 +54,7 @@ package final class NodeStateHash: StateHashService {
     package static let timeMax: UInt64 = 30_000_000_000
 
     private let inbox: HostInbox
-    private let store: (any KeyValueStore)?
+    private let store: (any StorageEngine)?
     private let controller: ControllerView
     private let topics: TopicTable
     private let blocking: any BlockingExecutor

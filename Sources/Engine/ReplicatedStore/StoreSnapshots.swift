@@ -26,7 +26,7 @@ package final class StoreSnapshots: SnapshotStore {
     package let membershipFile: MembershipFile
     /// A cap on `SnapshotSettings.logRetainedBytes`. The log itself may be larger.
     package let logRetainedBytesMax: UInt64
-    private let checkContent: @Sendable (any KeyValueStore) throws(StorageError) -> Void
+    private let checkContent: @Sendable (any StorageEngine) throws(StorageError) -> Void
 
     /// Creates the snapshot support for a store whose folder is in `directory`.
     ///
@@ -35,7 +35,7 @@ package final class StoreSnapshots: SnapshotStore {
     package init(
         store: SwitchableStore, membershipFile: MembershipFile, directory: String, kind: StorageEngineKind,
         options: StoreOptions, fileSystem: any FileSystem, logRetainedBytesMax: UInt64 = .max,
-        check: @escaping @Sendable (any KeyValueStore) throws(StorageError) -> Void
+        check: @escaping @Sendable (any StorageEngine) throws(StorageError) -> Void
     ) {
         self.logRetainedBytesMax = logRetainedBytesMax
         checkContent = check

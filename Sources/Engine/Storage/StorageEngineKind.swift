@@ -1,6 +1,6 @@
 // Selects and configures the storage engine, once, when a store is opened. Users of the KeyValueStore protocol must not
 // depend on the choice.
-public import FileIO
+package import FileIO
 
 /// A storage engine by the name that users type.
 public enum StorageEngineKind: String, CaseIterable, Sendable, Hashable {
@@ -24,9 +24,9 @@ public struct StoreOptions: Sendable, Hashable {
 /// Opens or creates a store of the given kind in `directory`.
 /// - Throws: ``StorageError/missingFile(path:)`` if another engine wrote the folder, or any error of the engine's
 ///   `open`.
-public func openStore(
+package func openStore(
     kind: StorageEngineKind, directory: String, fileSystem: any FileSystem, options: StoreOptions = StoreOptions()
-) throws(StorageError) -> any KeyValueStore {
+) throws(StorageError) -> any StorageEngine {
     // A folder of the other engine would look like an empty one of this engine.
     let foreign = kind == .lsm ? HashLogCheckpoint.name : StoreFile.current.name
     let isForeign = try disk { () throws(FileIOError) in try fileSystem.exists(directory + "/" + foreign) }

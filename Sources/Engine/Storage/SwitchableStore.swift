@@ -1,31 +1,32 @@
 // Installing a received snapshot replaces a store while it is in use. Callers only see the state jump forward. Running
 // reads finish on the old files.
+package import Base
 internal import Synchronization
 
 /// A store that forwards every call to a replaceable inner store.
 ///
 /// Each call briefly takes a lock to get the current store.
-public final class SwitchableStore: KeyValueStore {
+package final class SwitchableStore: Sendable {
     private struct State: Sendable {
-        var current: any KeyValueStore
+        var current: any StorageEngine
         var isSwitching = false
         var isHidden: Bool = false
-        var observer: (@Sendable (any KeyValueStore) throws(StorageError) -> Void)?
+        var observer: (@Sendable (any StorageEngine) throws(StorageError) -> Void)?
     }
     private let state: Mutex<State>
 
     /// Creates a wrapper that initially forwards to `store`.
-    public init(_ store: any KeyValueStore) {
+    package init(_ store: any StorageEngine) {
         state = Mutex(State(current: store))
     }
 
     /// The store that currently receives the calls.
-    public var current: any KeyValueStore { state.withLock { $0.current } }
+    package var current: any StorageEngine { state.withLock { $0.current } }
 
     /// Closes the current store and continues with the one that `open` returns.
     ///
     /// Until then, reads see the old state. If `open` throws, the old store stays closed: reads work, writes fail.
-    public func replace(_ open: () throws(StorageError) -> any KeyValueStore) throws(StorageError) {
+    package func replace(_ open: () throws(StorageError) -> any StorageEngine) throws(StorageError) {
         let old = state.withLock { state in
             state.isSwitching = true
             return state.current
@@ -43,7 +44,7 @@ public final class SwitchableStore: KeyValueStore {
     }
 
     /// The current store, for reads that serve a client; nil from ``discard()`` until ``reveal()``.
-    package var readable: (any KeyValueStore)? { state.withLock { $0.isHidden ? nil : $0.current } }
+    package var readable: (any StorageEngine)? { state.withLock { $0.isHidden ? nil : $0.current } }
 
     /// Closes the current store, because an empty one is to replace it. That one must not be read before it has caught
     /// up.
@@ -57,77 +58,15 @@ public final class SwitchableStore: KeyValueStore {
     package func reveal() { state.withLock { $0.isHidden = false } }
 
     /// Sets the one observer, which sees each replacement before any reader does. If it throws, the replacement fails.
-    package func observeReplacement(_ observer: @escaping @Sendable (any KeyValueStore) throws(StorageError) -> Void) {
+    package func observeReplacement(_ observer: @escaping @Sendable (any StorageEngine) throws(StorageError) -> Void) {
         state.withLock { $0.observer = observer }
     }
 
-    /// Applies one log entry and returns the sequence of its first operation.
-    public func apply(_ batch: WriteBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
-        try current.apply(batch, at: position)
-    }
+    /// Whether `store` is the current one, and is not being replaced.
+    private func keeps(_ store: any StorageEngine) -> Bool { state.withLock { !$0.isSwitching && $0.current === store } }
 
-    /// Whether the current store applies entries without disk access.
-    public var appliesInMemory: Bool { current.appliesInMemory }
-
-    /// Returns the newest value of `key`, or nil if there is none.
-    public func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? { try current.get(key) }
-
-    /// Returns the newest value of a key given as raw bytes, or nil if there is none.
-    public func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? { try current.get(key) }
-
-    /// Passes the newest value of `key` to `body`, or returns false if that needs the disk.
-    public func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        current.withValueInMemory(of: key, body)
-    }
-
-    /// Reads what the keys' values need into memory.
-    public func prefetch(_ keys: [[UInt8]]) { current.prefetch(keys) }
-
-    /// Returns up to `limit` entries in key order, from `from` (included) to `to` (excluded; nil for no end).
-    public func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue] {
-        try current.scan(from: from, to: to, limit: limit)
-    }
-
-    /// The newest applied log entry.
-    public var applied: LogPosition { current.applied }
-    /// The newest log entry that the current store's files cover.
-    public var flushed: LogPosition { current.flushed }
-    /// The sequence of the newest applied operation, or 0 if there is none.
-    public var lastSequence: UInt64 { current.lastSequence }
-    /// Whether writers should wait for maintenance to catch up.
-    public var needsBackpressure: Bool { current.needsBackpressure }
-    /// How much time the current store's maintenance has.
-    public var maintenanceSlack: Double { current.maintenanceSlack }
-    /// The current store's memory use.
-    public var memory: StoreMemory { current.memory }
-    /// The current store's file, compaction and cache statistics.
-    public var activity: StoreActivity { current.activity }
-
-    /// Returns how long to throttle writers after applying a batch of `bytes` bytes.
-    public func writeDelayNanoseconds(bytes: Int) -> UInt64 { current.writeDelayNanoseconds(bytes: bytes) }
-
-    /// Makes all applied entries durable.
-    public func flush() throws(StorageError) { try current.flush() }
-
-    /// Creates a durable copy of the current store at `target`.
-    public func export(to target: String) throws(StorageError) -> StoreExport { try current.export(to: target) }
-
-    /// Runs one maintenance step. Returns false if there was none, or if it failed while the store was replaced.
-    public func performMaintenance() throws(StorageError) -> Bool {
-        try maintain { (store) throws(StorageError) in try store.performMaintenance() }
-    }
-
-    /// Flushes one memtable of the current store; see ``performMaintenance()``.
-    public func performFlush() throws(StorageError) -> Bool {
-        try maintain { (store) throws(StorageError) in try store.performFlush() }
-    }
-
-    /// Runs one compaction step of the current store; see ``performMaintenance()``.
-    public func performCompaction() throws(StorageError) -> Bool {
-        try maintain { (store) throws(StorageError) in try store.performCompaction() }
-    }
-
-    private func maintain(_ step: (any KeyValueStore) throws(StorageError) -> Bool) throws(StorageError) -> Bool {
+    /// Runs a step of maintenance. If it fails while the store is being replaced, there was nothing to do.
+    private func maintain(_ step: (any StorageEngine) throws(StorageError) -> Bool) throws(StorageError) -> Bool {
         let store = current
         do throws(StorageError) {
             return try step(store)
@@ -136,19 +75,74 @@ public final class SwitchableStore: KeyValueStore {
             throw error
         }
     }
+}
 
-    /// Whether `store` is the current one, and is not being replaced.
-    func keeps(_ store: any KeyValueStore) -> Bool { state.withLock { !$0.isSwitching && $0.current === store } }
+extension SwitchableStore: StorageEngine {
+    package var applied: LogPosition { current.applied }
+    package var flushed: LogPosition { current.flushed }
+    package var lastSequence: UInt64 { current.lastSequence }
+    package var appliesInMemory: Bool { current.appliesInMemory }
+    package var keepsOrder: Bool { current.keepsOrder }
+    package var canDeleteEveryKey: Bool { current.canDeleteEveryKey }
+    package var needsBackpressure: Bool { current.needsBackpressure }
+    package var maintenanceSlack: Double { current.maintenanceSlack }
+    package var memory: StoreMemory { current.memory }
+    package var activity: StoreActivity { current.activity }
 
-    /// Postpones or resumes the current store's compaction. A replacement does not inherit the setting.
-    public func putOffCompaction(_ isPutOff: Bool) { current.putOffCompaction(isPutOff) }
+    package func get(_ key: [UInt8]) throws(StorageError) -> [UInt8]? { try current.get(key) }
+    package func get(_ key: UnsafeRawBufferPointer) throws(StorageError) -> [UInt8]? { try current.get(key) }
+    package func prefetch(_ keys: [[UInt8]]) { current.prefetch(keys) }
+    package func view() -> any StoreView { current.view() }
+    package func storeSnapshot() -> any StoreSnapshot { current.storeSnapshot() }
+    package func stateHash() throws(StorageError) -> UInt64 { try current.stateHash() }
+    package func writeDelayNanoseconds(bytes: Int) -> UInt64 { current.writeDelayNanoseconds(bytes: bytes) }
+    package func skipSequences(through last: UInt64) throws(StorageError) { try current.skipSequences(through: last) }
+    package func flush() throws(StorageError) { try current.flush() }
+    package func export(to target: String) throws(StorageError) -> StoreExport { try current.export(to: target) }
+    package func mendMetadata() throws(StorageError) -> String? { try current.mendMetadata() }
+    package func close() { current.close() }
 
-    /// Returns a hash of all live keys and values in key order. Reads the whole store.
-    public func stateHash() throws(StorageError) -> UInt64 { try current.stateHash() }
+    /// A replacement does not inherit the setting.
+    package func putOffCompaction(_ isPutOff: Bool) { current.putOffCompaction(isPutOff) }
 
-    /// Returns a snapshot of the current store's applied state.
-    public func storeSnapshot() -> any StoreSnapshot { current.storeSnapshot() }
+    package func apply(_ batch: WriteBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
+        try current.apply(batch, at: position)
+    }
 
-    /// Closes the current store without flushing.
-    public func close() { current.close() }
+    package func apply(borrowed batch: BorrowedBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
+        try current.apply(borrowed: batch, at: position)
+    }
+
+    package func withValueInMemory(of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
+        current.withValueInMemory(of: key, body)
+    }
+
+    package func withValuesInMemory(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int {
+        current.withValuesInMemory(of: keys, body)
+    }
+
+    package func scan(from: [UInt8], to: [UInt8]?, limit: Int) throws(StorageError) -> [KeyValue] {
+        try current.scan(from: from, to: to, limit: limit)
+    }
+
+    package func performMaintenance() throws(StorageError) -> Bool {
+        try maintain { (store) throws(StorageError) in try store.performMaintenance() }
+    }
+
+    package func performFlush() throws(StorageError) -> Bool {
+        try maintain { (store) throws(StorageError) in try store.performFlush() }
+    }
+
+    package func performCompaction() throws(StorageError) -> Bool {
+        try maintain { (store) throws(StorageError) in try store.performCompaction() }
+    }
+
+    package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(StorageError) -> Int? {
+        let store = current
+        let outcome = Result { () throws(StorageError) in try store.scrub(&position, bytesMax: bytesMax) }
+        guard keeps(store) else { throw .readOnly("the store is being replaced") }
+        return try outcome.get()
+    }
 }

@@ -25,9 +25,9 @@ struct KeyListing {
     /// for all keys of the prefix, the prefix counts as a whole key.
     /// - Parameter start: the page's first key; empty for the first page.
     init(
-        of store: any KeyValueStore, prefix: [UInt8], start: [UInt8], grants: Grants
+        of store: SwitchableStore, prefix: [UInt8], start: [UInt8], grants: Grants
     ) throws(StorageError) {
-        let ordered = ((store as? SwitchableStore)?.current ?? store) as? LSMStore
+        let ordered = store.current as? LSMStore
         isOrdered = ordered != nil
         guard let ordered, grants.allows(.read, keysWithPrefix: prefix) else {
             guard KeyValueLimits.check(key: prefix) == nil, grants.allows(.read, .key(prefix)) else { return }

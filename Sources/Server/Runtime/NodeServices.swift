@@ -18,7 +18,7 @@ package final class NodeServices: Sendable {
     package let stateHash: any StateHashService
     package let backups: NodeBackup
     /// Nil while the key-value group is out of service because its files can't be opened.
-    package let store: (any KeyValueStore)?
+    package let store: SwitchableStore?
     /// Collects the current statistics of the node's topics.
     package let brokerStatistics: @Sendable () -> BrokerStatistics
     let status: NodeStatusReader

@@ -30,7 +30,7 @@ final class StoreMaintenance: Sendable {
     var stuckSince: UInt64? { [flushes.stuckSince(), compactions.stuckSince()].compactMap(\.self).min() }
 
     /// Starts the threads. They end after ``stop()``, or when the store fails.
-    func start(_ store: any KeyValueStore) -> [WorkerThread] {
+    func start(_ store: any StorageEngine) -> [WorkerThread] {
         for watch in [flushes, compactions] { watch.begin { store.needsBackpressure } }
         let flusher = WorkerThread(name: "strata-flush", niceness: Self.niceness) { [self] in
             run(store, flushes, flushWakeup, idleInterval: Wakeup.nanosecondsMax) { () throws(StorageError) in
@@ -57,7 +57,7 @@ final class StoreMaintenance: Sendable {
 
     /// - Parameter step: returns false if there was nothing to do.
     private func run(
-        _ store: any KeyValueStore, _ watch: MaintenanceWatch, _ pause: Wakeup, idleInterval: UInt64,
+        _ store: any StorageEngine, _ watch: MaintenanceWatch, _ pause: Wakeup, idleInterval: UInt64,
         _ step: () throws(StorageError) -> Bool
     ) {
         var applied = store.applied.index
@@ -81,7 +81,7 @@ final class StoreMaintenance: Sendable {
     }
 
     /// Runs one step of compaction, and then rests so that log writes go first. False if there was nothing to do.
-    private func compactAndRest(_ store: any KeyValueStore, _ pause: Wakeup) throws(StorageError) -> Bool {
+    private func compactAndRest(_ store: any StorageEngine, _ pause: Wakeup) throws(StorageError) -> Bool {
         let (begun, applied) = (MonotonicClock.now(), store.applied.index)
         guard try store.performCompaction() else { return false }
         compactions.progress()

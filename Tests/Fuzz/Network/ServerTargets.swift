@@ -167,6 +167,18 @@ final class NoStore: KeyValueBatchService {
     private static let answer = KeyspaceAnswer(revision: 1, now: 1, outcome: .refused(.needsOrder))
 
     var watches: WatchHub? { nil }
+    var census: KeyCensus? { nil }
+    var readsAtOnce: Bool { false }
+    var keepsHistory: Bool { false }
+    var lacksWholeTransactions: Bool { false }
+
+    func finishShortWrite(maySync: Bool, after propose: () -> Void) { propose() }
+    func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? { nil }
+    func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? { nil }
+
+    func withValuesAtOnce(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int { 0 }
 
     func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
         request.problem.map { KeyspaceAnswer(revision: 1, now: 1, outcome: .refused($0)) }

@@ -36,6 +36,7 @@ final class ForgetfulStore: KeyValueBatchService {
     var readsAtOnce: Bool { real.readsAtOnce }
     var census: KeyCensus? { real.census }
 
+    func finishShortWrite(maySync: Bool, after propose: () -> Void) { propose() }
     func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? { real.draftInMemory(now: now, bytesMax: bytesMax) }
 
     func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? {

@@ -42,14 +42,14 @@ import Testing
         return batch
     }
 
-    static func checkAll(_ store: any KeyValueStore, _ model: Model, _ note: String) throws {
+    static func checkAll(_ store: any StorageEngine, _ model: Model, _ note: String) throws {
         let all = try store.scan(from: [], to: nil, limit: .max)
         #expect(same(all, model.scan(from: [], to: nil, limit: .max)), "\(note)")
         for (key, value) in all { #expect(try store.get(key) == value, "\(note)") }
     }
 
     /// Maintains until nothing is left to do.
-    static func settle(_ store: any KeyValueStore) throws {
+    static func settle(_ store: any StorageEngine) throws {
         var units = 0
         while try store.performMaintenance() {
             units += 1

@@ -30,7 +30,7 @@ struct ChainTable {
     private(set) var newestBreak: UInt64 = 0
     private var isStored: Bool = true
 
-    init(store: any KeyValueStore) throws(StorageError) {
+    init(store: any StorageEngine) throws(StorageError) {
         guard let row = try store.get(Self.key) else { return }
         var reader = ByteReader(row[...])
         for slot in breaks.indices {

@@ -13,7 +13,7 @@ final class EntryRows: RowSource {
         let sibling: Int?
     }
 
-    private let store: any KeyValueStore
+    private let store: any StorageEngine
     var batch: WriteBatch = WriteBatch()
     /// Reads throw a refusal once ``work`` is beyond this.
     private(set) var limit: Work?
@@ -34,7 +34,7 @@ final class EntryRows: RowSource {
     /// Passing this many writes in memory counts as reading one row.
     private static let writesPerRow: Int = 64
 
-    init(_ store: any KeyValueStore) {
+    init(_ store: any StorageEngine) {
         self.store = store
     }
 

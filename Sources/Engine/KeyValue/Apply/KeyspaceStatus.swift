@@ -14,7 +14,7 @@ package final class KeyspaceStatus: Sendable {
         let state: KeyspaceState?
         private(set) var leases: [LeaseRow] = []
 
-        init(_ store: any KeyValueStore) throws(StorageError) {
+        init(_ store: any StorageEngine) throws(StorageError) {
             index = store.applied.index
             state = try KeyspaceState.read(from: store)
             guard let state, state.leaseCount > 0 else { return }
@@ -75,7 +75,7 @@ package final class KeyspaceStatus: Sendable {
     package var state: KeyspaceState? { shared.withLock { $0.state } }
 
     /// Learns the marker of a received snapshot. Call it before readers can see that store; it may block.
-    package func learnMarker(from store: any KeyValueStore) throws(StorageError) {
+    package func learnMarker(from store: any StorageEngine) throws(StorageError) {
         let stored = try Stored(store)
         if let state = stored.state { publish(marker: state.marker) }
         shared.withLock { $0.received = stored }

@@ -41,12 +41,12 @@ package final class KeyCensus: Sendable {
         var waiting: [@Sendable () -> Void] = []
     }
 
-    private let store: any KeyValueStore
+    private let store: any StorageEngine
     private let executor: any BlockingExecutor
     private let wallClock: @Sendable () -> Int64
     private let state: Mutex<State> = Mutex(State())
 
-    init(of store: any KeyValueStore, on executor: any BlockingExecutor, wallClock: @escaping @Sendable () -> Int64) {
+    init(of store: any StorageEngine, on executor: any BlockingExecutor, wallClock: @escaping @Sendable () -> Int64) {
         (self.store, self.executor, self.wallClock) = (store, executor, wallClock)
     }
 

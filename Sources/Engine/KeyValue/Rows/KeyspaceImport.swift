@@ -16,7 +16,7 @@ package struct KeyspaceImport {
     private static let revisionMax: UInt64 = 1 << 54
     private static let batchBytes: Int = 1 << 20
 
-    private let store: any KeyValueStore
+    private let store: any StorageEngine
     private var state: KeyspaceState
     private var batch: WriteBatch = WriteBatch()
     /// The leases that the records name.
@@ -25,7 +25,7 @@ package struct KeyspaceImport {
     /// - Parameters:
     ///   - revision: the source's revision at which all records are read.
     ///   - marker: a random number, which begins each record's header.
-    package init(into store: any KeyValueStore, revision: UInt64, marker: UInt64) throws(Refusal) {
+    package init(into store: any StorageEngine, revision: UInt64, marker: UInt64) throws(Refusal) {
         guard revision <= Self.revisionMax else { throw .impossibleRevision }
         self.store = store
         state = KeyspaceState(marker: max(marker, 1), base: revision)
@@ -92,7 +92,7 @@ package struct ImportedKeyspace {
     private let keys: StoredKeyspace<StoreRows>
 
     /// The store must stay open while this is used.
-    package init(_ store: any KeyValueStore) throws(KeyspaceError) {
+    package init(_ store: any StorageEngine) throws(KeyspaceError) {
         guard let keys = try StoredKeyspace(rows: StoreRows(store)) else {
             throw .storage(.damagedRow("the state of the keys"))
         }

@@ -39,7 +39,7 @@ package final class KeyspaceMender: SalvageMender {
             count: known.count + 1, oldest: min(known.oldest, revision), newest: max(known.newest, revision))
     }
 
-    package func missingRows(in store: any KeyValueStore) throws(StorageError) -> WriteBatch {
+    package func missingRows(in store: any StorageEngine) throws(StorageError) -> WriteBatch {
         let stored = try KeyspaceState.read(from: store)
         guard var state = stored == nil ? try derivedState(of: store) : stored else { return WriteBatch() }
         state.revision = max(state.revision, headers[state.marker]?.newest ?? 0)
@@ -52,7 +52,7 @@ package final class KeyspaceMender: SalvageMender {
     }
 
     /// Nil if no value has a header.
-    private func derivedState(of store: any KeyValueStore) throws(StorageError) -> KeyspaceState? {
+    private func derivedState(of store: any StorageEngine) throws(StorageError) -> KeyspaceState? {
         guard let marker = loggedMarker ?? likeliestMarker, let found = headers[marker] else { return nil }
         var state = KeyspaceState(marker: marker, base: found.oldest)
         state.skipRevisions(through: found.newest)
@@ -69,7 +69,7 @@ package final class KeyspaceMender: SalvageMender {
         }.max { ($0.value.count, $0.key) < ($1.value.count, $1.key) }?.key
     }
 
-    private func leaseCount(in store: any KeyValueStore) throws(StorageError) -> UInt64 {
+    private func leaseCount(in store: any StorageEngine) throws(StorageError) -> UInt64 {
         var (from, count) = (KeyspaceRows.leaseRows.from, UInt64(0))
         while true {
             let page = try store.scan(from: from, to: KeyspaceRows.leaseRows.to, limit: Self.pageCount)

@@ -41,7 +41,7 @@ package struct KeyspaceState: Hashable, Sendable {
     }
 
     /// Reads a store's state; nil if it keeps no revisions yet.
-    package static func read(from store: any KeyValueStore) throws(StorageError) -> KeyspaceState? {
+    package static func read(from store: any StorageEngine) throws(StorageError) -> KeyspaceState? {
         guard let row = try store.get(KeyspaceRows.state) else { return nil }
         return try KeyspaceState(row: row)
     }

@@ -26,7 +26,7 @@ extension RowSource {
 struct StoreRows: RowSource, Sendable {
     private let view: any StoreView
 
-    init(_ store: any KeyValueStore) {
+    init(_ store: any StorageEngine) {
         view = store.view()
     }
 

@@ -5,7 +5,7 @@ package import Storage
 
 /// The history of a store.
 private struct StoredHistory: WatchHistory {
-    let store: any KeyValueStore
+    let store: any StorageEngine
     let ring: ChangeRing
 
     func bounds() throws(KeyspaceError) -> (revision: UInt64, oldestRevision: UInt64?) {
@@ -35,7 +35,7 @@ extension WatchHub {
     /// Creates the hub of a store whose machine appends to `ring`.
     /// - Parameter matching: nil to match changes on `blocking`, where history is read.
     package convenience init(
-        ring: ChangeRing, store: any KeyValueStore, blocking: any BlockingExecutor, matching: Matching? = nil
+        ring: ChangeRing, store: any StorageEngine, blocking: any BlockingExecutor, matching: Matching? = nil
     ) {
         let history = StoredHistory(store: store, ring: ring)
         self.init(ring: ring, history: history, blocking: blocking, matching: matching)

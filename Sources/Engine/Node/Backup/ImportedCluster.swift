@@ -12,7 +12,7 @@ package enum ImportedCluster {
     private static let engine: StorageEngineKind = .lsm
 
     /// Opens the store of the keys in a data folder; creates it if it is missing.
-    package static func openKeys(in directory: String, fileSystem: any FileSystem) throws -> any KeyValueStore {
+    package static func openKeys(in directory: String, fileSystem: any FileSystem) throws -> any StorageEngine {
         let folder = "\(directory)/node/keyvalue/\(engine.rawValue)"
         try fileSystem.createDirectory(folder)
         return try openStore(kind: engine, directory: folder, fileSystem: fileSystem)

@@ -120,7 +120,7 @@ package struct RecoveryPreview: Sendable {
     }
 
     /// Reads the records of the groups, whose keys begin with `g`; see Docs/Formats/consumer-groups.md.
-    private static func groupNames(in store: any KeyValueStore) throws -> [String] {
+    private static func groupNames(in store: any StorageEngine) throws -> [String] {
         var names: [String] = []
         var from = [UInt8(ascii: "g")]
         while true {

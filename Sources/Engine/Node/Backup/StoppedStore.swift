@@ -20,7 +20,7 @@ struct StoppedStore {
         return options
     }
 
-    private let store: any KeyValueStore
+    private let store: any StorageEngine
     private let log: SegmentedLog
 
     /// Opens the store in a group's folder, whichever engine wrote it.
@@ -29,7 +29,7 @@ struct StoppedStore {
     init?(in folder: String, log: SegmentedLog, fileSystem: any FileSystem) throws {
         let options = Self.options
         // After a change of the engine, the other engine's older store may still be there.
-        var stores: [any KeyValueStore] = []
+        var stores: [any StorageEngine] = []
         for kind in StorageEngineKind.allCases where try fileSystem.exists("\(folder)/\(kind.rawValue)") {
             do throws(StorageError) {
                 let directory = "\(folder)/\(kind.rawValue)"
@@ -48,7 +48,7 @@ struct StoppedStore {
     }
 
     /// Adopts an open store. Entries between its end and the log's start count as lost.
-    init(_ store: any KeyValueStore, log: SegmentedLog) {
+    init(_ store: any StorageEngine, log: SegmentedLog) {
         self.store = store
         self.log = log
     }

@@ -83,10 +83,6 @@ public final class HashLogStore: KeyValueStore {
     /// The current file sizes and dead bytes. The hash log has no cache.
     public var activity: StoreActivity { summary(\.activity, or: { $0.files.activity }) }
 
-    /// Whether the deletes of all keys fit half a batch; otherwise `FLUSHDB` is refused. Each key counts with a
-    /// record's header, and so do the rows of deadlines and leases. The other half is for writes in flight.
-    var canDeleteAll: Bool { summary(\.deleteAllBytes, or: { $0.deleteAllBytes }) <= HashLogOptions.batchBytesMax / 2 }
-
     var reservedKeys: OrderedKeys { log.state.withLock { $0.reservedKeys } }
 
     /// Releases the directory lock without flushing. Running reads finish; later writes fail.
@@ -197,5 +193,31 @@ public final class HashLogStore: KeyValueStore {
     /// - Throws: ``StorageError/io(_:)`` with reason `alreadyExists` if `target` exists.
     public func export(to target: String) throws(StorageError) -> StoreExport {
         try maintenance.withLock { (maintenance) throws(StorageError) in try maintenance.export(to: target) }
+    }
+}
+
+extension HashLogStore: StorageEngine {
+    package var keepsOrder: Bool { false }
+
+    /// Whether the deletes of all keys fit half a batch; otherwise `FLUSHDB` is refused. Each key counts with a
+    /// record's header, and so do the rows of deadlines and leases. The other half is for writes in flight.
+    package var canDeleteEveryKey: Bool {
+        summary(\.deleteAllBytes, or: { $0.deleteAllBytes }) <= HashLogOptions.batchBytesMax / 2
+    }
+
+    package func view() -> any StoreView { HashLogView(self) }
+
+    /// Every read of the hash log needs the disk.
+    package func withValuesInMemory(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int { 0 }
+
+    package func apply(borrowed batch: BorrowedBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
+        try apply(WriteBatch(validating: Array(batch.bytes)), at: position)
+    }
+
+    package func skipSequences(through last: UInt64) throws(StorageError) {
+        let last = try skippable(last)
+        log.state.withLock { $0.skipSequences(through: last) }
     }
 }

@@ -1,15 +1,15 @@
 // Transfer checksums prove that files arrived unchanged, not that they form a readable store. This check opens them as
 // a store. Opening writes to the folder, so it uses a scratch folder of hard links.
-public import FileIO
+package import FileIO
 
 /// Validates files from another node before they become this node's store.
-public enum ReceivedStore {
+package enum ReceivedStore {
     /// Memory for memtables and cached blocks while a store is only read once, in bytes.
     private static let memoryBytes = 4 << 20
 
     /// The highest sequence that a received store may have: half of the 56-bit range. A snapshot with a higher one is
     /// refused.
-    public static let sequenceMax: UInt64 = 1 << 55
+    package static let sequenceMax: UInt64 = 1 << 55
 
     /// Opens the files as a store, reads every entry, and removes the folder of links again.
     ///
@@ -19,9 +19,9 @@ public enum ReceivedStore {
     /// - Throws: corruption, missing files, unsupported versions and an exhausted store as their own cases;
     ///   ``StorageError/io(_:)`` if this node's disk fails; any error of `body`.
     /// - Complexity: O(bytes); the hash log's index and a few MiB in memory.
-    public static func check(
+    package static func check(
         _ names: [String], in folder: String, scratch: String, kind: StorageEngineKind, fileSystem: any FileSystem,
-        options: StoreOptions, _ body: (any KeyValueStore) throws(StorageError) -> Void
+        options: StoreOptions, _ body: (any StorageEngine) throws(StorageError) -> Void
     ) throws(StorageError) {
         try disk { () throws(FileIOError) in
             try fileSystem.removeTree(scratch)

@@ -21,7 +21,7 @@ package protocol SalvageMender: AnyObject {
     /// Sees the value of a row that is saved. A newer version may follow.
     func note(value: UnsafeRawBufferPointer)
     /// Returns the rows to add to a salvaged store that has lost some.
-    func missingRows(in store: any KeyValueStore) throws(StorageError) -> WriteBatch
+    func missingRows(in store: any StorageEngine) throws(StorageError) -> WriteBatch
 }
 
 /// Copies the readable content of a damaged store into a new store.
@@ -63,7 +63,7 @@ public enum StorageSalvage {
             alone.logSegmentBytes = logSegmentBytes
             target.alone = try StandaloneStore.open(
                 directory: destination, fileSystem: fileSystem, options: alone)
-            target.store = target.alone?.engine
+            target.store = target.alone?.storageEngine
         } else {
             target.store = try openStore(
                 kind: engine, directory: destination, fileSystem: fileSystem, options: options)
@@ -117,7 +117,7 @@ public enum StorageSalvage {
 
     /// The new store, and which version of each key it has.
     final class Target {
-        var store: (any KeyValueStore)?
+        var store: (any StorageEngine)?
         var mender: (any SalvageMender)?
         var alone: StandaloneStore?
         var sequences: [[UInt8]: (sequence: UInt64, isPut: Bool)] = [:]

@@ -2,16 +2,11 @@
 // the result of the one before. So every step runs for all keys, and prefetches what the next step will read. The
 // results equal those of single reads.
 
-extension KeyValueStore {
-    /// Passes the newest values of `keys`, or nil, to `body` in their order. It stops at the first key that needs the
-    /// disk, or for which `body` returns false. Unsafe: each value is valid only until `body` returns.
-    /// - Returns: the number of values that `body` has taken; 0 unless the engine is the LSM tree.
+extension LSMStore {
     package func withValuesInMemory(
         of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
     ) -> Int {
-        let store: any KeyValueStore = (self as? SwitchableStore)?.current ?? self
-        guard let store = store as? LSMStore else { return 0 }
-        return (try? store.tree.read { $0.readTogether(keys, sequence: $1, body) }) ?? 0
+        (try? tree.read { $0.readTogether(keys, sequence: $1, body) }) ?? 0
     }
 }
 

@@ -188,3 +188,14 @@ public final class LSMStore: KeyValueStore {
         return try versions.export(to: target)
     }
 }
+
+extension LSMStore: StorageEngine {
+    package var keepsOrder: Bool { true }
+    package var canDeleteEveryKey: Bool { true }
+    package func view() -> any StoreView { LSMView(self) }
+    package func skipSequences(through last: UInt64) throws(StorageError) { tree.skip(through: try skippable(last)) }
+
+    package func apply(borrowed batch: BorrowedBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
+        try tree.write(batch, at: position)
+    }
+}

@@ -125,7 +125,7 @@ final class LSMTree: Sendable {
         }
     }
 
-    func skipSequences(through last: UInt64) { writer.withLock { $0.sequence = max($0.sequence, last) } }
+    func skip(through last: UInt64) { writer.withLock { $0.sequence = max($0.sequence, last) } }
 
     /// Why writing has stopped for good.
     var failure: StorageError? { writer.withLock { $0.failure } }

@@ -47,7 +47,8 @@ public final class StandaloneStore: Sendable {
     public static let batchBytesMax = 1 << 30
 
     /// The engine, for reads.
-    public let engine: any KeyValueStore
+    public var engine: any KeyValueStore { storageEngine }
+    let storageEngine: any StorageEngine
     private let options: StandaloneOptions
     private let log: SegmentedLog
     private let writer = Mutex(Writer())
@@ -88,8 +89,8 @@ public final class StandaloneStore: Sendable {
         }
     }
 
-    init(engine: any KeyValueStore, options: StandaloneOptions, log: SegmentedLog, lock: any DirectoryLock) {
-        self.engine = engine
+    init(engine: any StorageEngine, options: StandaloneOptions, log: SegmentedLog, lock: any DirectoryLock) {
+        storageEngine = engine
         self.options = options
         self.log = log
         self.lock = lock

@@ -37,12 +37,3 @@ extension WriteBatch {
         }
     }
 }
-
-extension KeyValueStore {
-    /// Applies a borrowed batch. Only the LSM engine does so without a copy.
-    package func apply(borrowed batch: BorrowedBatch, at position: LogPosition) throws(StorageError) -> UInt64 {
-        if let store = self as? LSMStore { return try store.tree.write(batch, at: position) }
-        if let store = self as? SwitchableStore { return try store.current.apply(borrowed: batch, at: position) }
-        return try apply(WriteBatch(validating: Array(batch.bytes)), at: position)
-    }
-}

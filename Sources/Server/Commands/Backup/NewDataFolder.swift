@@ -39,7 +39,7 @@ struct NewDataFolder: Sendable {
     }
 
     /// Opens the store of the keys, for an import that writes it in place.
-    func openKeys() throws -> any KeyValueStore {
+    func openKeys() throws -> any StorageEngine {
         try ImportedCluster.openKeys(in: unfinished.path, fileSystem: fileSystem)
     }
 

@@ -5,33 +5,10 @@ package import Base
 internal import FileIO
 internal import Synchronization
 
-extension KeyValueStore {
-    /// Checks about `bytesMax` bytes from `position` on, as the device holds them.
-    /// - Returns: the bytes read; nil if all files were read.
-    /// - Throws: `readOnly`, and never damage, while the store is being replaced.
-    package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(StorageError) -> Int? {
-        if let store = self as? LSMStore { return try store.scrubTable(&position, bytesMax: bytesMax) }
-        if let store = self as? HashLogStore { return try store.scrubDataFile(&position, bytesMax: bytesMax) }
-        guard let switchable = self as? SwitchableStore else { preconditionFailure("only the engines are scrubbed") }
-        let store = switchable.current
-        let outcome = Result { () throws(StorageError) in try store.scrub(&position, bytesMax: bytesMax) }
-        guard switchable.keeps(store) else { throw .readOnly("the store is being replaced") }
-        return try outcome.get()
-    }
-
-    /// Checks the metadata files (manifest or checkpoint), and rewrites them from memory if one is damaged. Returns the
-    /// damaged file.
-    package func mendMetadata() throws(StorageError) -> String? {
-        let store: any KeyValueStore = (self as? SwitchableStore)?.current ?? self
-        if let store = store as? LSMStore { return try store.versions.mendManifest() }
-        return try (store as? HashLogStore)?.maintenance.withLock { (maintenance) throws(StorageError) in
-            try maintenance.mendCheckpoint()
-        }
-    }
-}
-
 extension LSMStore {
-    fileprivate func scrubTable(_ position: inout ScrubPosition, bytesMax: Int) throws(StorageError) -> Int? {
+    package func mendMetadata() throws(StorageError) -> String? { try versions.mendManifest() }
+
+    package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(StorageError) -> Int? {
         let next = position.next(of: tree.current.version.levels.flatMap(\.self).map(\.metadata)) {
             ScrubPosition.File(number: $0.number, edition: UInt64($0.checksum), byteCount: $0.fileSize)
         }
@@ -58,7 +35,11 @@ extension LSMStore {
 }
 
 extension HashLogStore {
-    fileprivate func scrubDataFile(_ position: inout ScrubPosition, bytesMax: Int) throws(StorageError) -> Int? {
+    package func mendMetadata() throws(StorageError) -> String? {
+        try maintenance.withLock { (maintenance) throws(StorageError) in try maintenance.mendCheckpoint() }
+    }
+
+    package func scrub(_ position: inout ScrubPosition, bytesMax: Int) throws(StorageError) -> Int? {
         let (files, store) = log.state.withLock { ($0.files.written, $0.files.store) }
         let next = position.next(of: files) {
             ScrubPosition.File(number: UInt64($0.number), edition: opening, byteCount: $0.bytes)
