@@ -3,6 +3,7 @@
 // keeps its last good addresses while its lookups are slow or fail.
 internal import Foundation
 internal import Synchronization
+internal import UserInput
 
 /// The IP addresses of host names. Safe from every thread.
 package final class HostNames: Sendable {
@@ -50,7 +51,7 @@ package final class HostNames: Sendable {
     /// - Parameter timeout: how long to wait for a name that has never been resolved.
     /// - Throws: ``Failure``, or `CancellationError`.
     package func addresses(of host: String, timeout: Duration = lookupWaitMax) async throws -> [String] {
-        guard Self.resolve(host, flags: AI_NUMERICHOST).isEmpty else { return [host] }
+        guard ResolvedAddress.all(of: host, flags: AI_NUMERICHOST).isEmpty else { return [host] }
         refresh(host)
         let deadline = ContinuousClock.now + timeout
         var pause = Duration.milliseconds(1)
@@ -91,22 +92,7 @@ package final class HostNames: Sendable {
         }
     }
 
-    /// Asks the system's resolver. Blocks, except with `AI_NUMERICHOST`. The texts keep the zone of an IPv6 address.
-    private static func resolve(_ host: String, flags: Int32 = 0) -> [String] {
-        var hints = addrinfo()
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        hints.ai_flags = flags
-        var list: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, nil, &hints, &list) == 0, let list else { return [] }
-        defer { freeaddrinfo(list) }
-        var found: [String] = []
-        for entry in sequence(first: list.pointee, next: { $0.ai_next?.pointee }) {
-            var text = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-            let code = getnameinfo(
-                entry.ai_addr, entry.ai_addrlen, &text, socklen_t(NI_MAXHOST), nil, 0, NI_NUMERICHOST)
-            let address = String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(truncatingIfNeeded:)), as: UTF8.self)
-            if code == 0, !found.contains(address) { found.append(address) }
-        }
-        return found
+    private static func resolve(_ host: String) -> [String] {
+        ResolvedAddress.all(of: host).compactMap(\.host).reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
     }
 }

@@ -60,45 +60,17 @@ enum ReachableHost {
     /// route, then to the machine's host name.
     ///
     /// `wildcard` is the listener's bound address; an IPv4 wildcard restricts the search to IPv4. Nothing is sent to
-    /// the peers: connecting a UDP socket only asks the kernel for the route. May block on the resolver.
+    /// the peers. May block on the resolver.
     static func find(towards peers: [ListenAddress], wildcard: String) -> String {
         let family = wildcard == "0.0.0.0" ? AF_INET : AF_UNSPEC
         // Documentation addresses (RFC 5737, RFC 3849) belong to nobody and are routed like any external address.
         let outside = ["192.0.2.1", "2001:db8::1"].map { ListenAddress(host: $0, port: 9) }
         for target in peers + outside {
-            if let host = source(towards: target, family: family) { return host }
+            let address = ResolvedAddress.all(of: target.host, port: target.port, family: family).first
+            if let host = address?.source?.host { return host }
         }
         var name = [CChar](repeating: 0, count: 256)
         gethostname(&name, name.count - 1)
         return String(decoding: name.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-    }
-
-    /// Whether a name or an address is one of this machine's; false when it does not resolve. May wait for the
-    /// resolver.
-    static func isOwn(_ host: String) -> Bool {
-        ListenAddress(host: host, port: 0).withSocket(SOCK_DGRAM) { socket, address in
-            // Only an address that the machine has can be bound.
-            bind(socket, address.ai_addr, address.ai_addrlen) == 0
-        } ?? false
-    }
-
-    private static func source(towards target: ListenAddress, family: Int32) -> String? {
-        target.withSocket(SOCK_DGRAM, family: family) { socket, address in
-            connect(socket, address.ai_addr, address.ai_addrlen) == 0 ? localHost(of: socket) : nil
-        } ?? nil
-    }
-
-    private static func localHost(of socket: Int32) -> String? {
-        var own = sockaddr_storage()
-        var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
-        var host = [CChar](repeating: 0, count: Int(NI_MAXHOST))
-        let status = withUnsafeMutablePointer(to: &own) { own in
-            own.withMemoryRebound(to: sockaddr.self, capacity: 1) { own in
-                getsockname(socket, own, &length) == 0
-                    ? getnameinfo(own, length, &host, socklen_t(host.count), nil, 0, NI_NUMERICHOST) : -1
-            }
-        }
-        guard status == 0 else { return nil }
-        return String(decoding: host.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 }

@@ -137,12 +137,7 @@ extension ListenAddress {
     /// or not allowed. Binds a socket briefly, and may block on the resolver.
     /// - Parameter mayBeInUse: accepts a port that another process holds.
     func checkListener(_ listener: String, option: String, mayBeInUse: Bool = false) throws(CommandError) {
-        let failure = withSocket(SOCK_STREAM) { socket, address -> Int32 in
-            var isReused: Int32 = 1
-            setsockopt(socket, SOL_SOCKET, SO_REUSEADDR, &isReused, socklen_t(MemoryLayout<Int32>.size))
-            return bind(socket, address.ai_addr, address.ai_addrlen) == 0 ? 0 : errno
-        }
-        guard let failure else {
+        guard let failure = ResolvedAddress.all(of: host, port: port).first?.bindFailure else {
             throw unusable(by: listener, because: "the name '\(host)' can't be resolved", option: option)
         }
         if failure != 0, !(mayBeInUse && failure == EADDRINUSE) {
@@ -154,25 +149,9 @@ extension ListenAddress {
     func overlaps(_ other: ListenAddress) -> Bool {
         guard port == other.port, port != 0 else { return false }
         let hosts = [host, other.host].map { (name: String) -> String in
-            (try? SocketAddress.makeAddressResolvingHost(name, port: port).ipAddress) ?? name
+            ResolvedAddress.all(of: name).first?.host ?? name
         }
         let isIPv4 = hosts.allSatisfy { !$0.utf8.contains(UInt8(ascii: ":")) }
         return hosts[0] == hosts[1] || isIPv4 && hosts.contains("0.0.0.0")
-    }
-
-    /// Runs `body` with a new socket and the host's first address; nil if either can't be obtained.
-    func withSocket<Answer>(
-        _ type: __socket_type, family: Int32 = AF_UNSPEC, _ body: (Int32, addrinfo) -> Answer
-    ) -> Answer? {
-        var hints = addrinfo()
-        hints.ai_family = family
-        hints.ai_socktype = Int32(type.rawValue)
-        var found: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, "\(port)", &hints, &found) == 0, let found else { return nil }
-        defer { freeaddrinfo(found) }
-        let socket = Glibc.socket(found.pointee.ai_family, found.pointee.ai_socktype, 0)
-        guard socket >= 0 else { return nil }
-        defer { close(socket) }
-        return body(socket, found.pointee)
     }
 }

@@ -250,7 +250,7 @@ extension ServerConfiguration {
         guard isMember else { return nil }
         try Self.check(port: address)
         if advertised.address(of: .grpc, bound: address).isDialable { return nil }
-        if let own = peers.first(where: { $0.port == address.port && ReachableHost.isOwn($0.host) }) {
+        if let own = peers.first(where: { $0.port == address.port && ResolvedAddress.isOwn($0.host) }) {
             peers.removeAll { $0 == own }
             peerNames = peerNames.filter { $0.value != own }
             advertised.host = own.host

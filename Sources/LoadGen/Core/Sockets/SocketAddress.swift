@@ -7,9 +7,7 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     /// Without brackets.
     package let host: String
     package let port: UInt16
-    /// The bytes of the resolver's `sockaddr_in` or `sockaddr_in6`, port included.
-    private let address: [UInt8]
-    private let family: Int32
+    private let address: ResolvedAddress
 
     package var description: String { host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
@@ -37,41 +35,18 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
     /// - Parameter host: an IPv6 address may have its brackets, as some brokers advertise it.
     package init(host: String, port: UInt16) throws(LoadGenError) {
         let host = host.hasPrefix("[") && host.hasSuffix("]") ? String(host.dropFirst().dropLast()) : host
-        for family in [AF_INET, AF_INET6] {
-            guard let address = Self.resolve(host, port: port, family: family) else { continue }
-            (self.host, self.port, self.address, self.family) = (host, port, address, family)
-            return
+        let found = ResolvedAddress.all(of: host, port: Int(port))
+        guard let address = found.first(where: { $0.family == AF_INET }) ?? found.first else {
+            throw LoadGenError.usage("the host name '\(host)' can't be resolved to an address; check its spelling")
         }
-        throw LoadGenError.usage("the host name '\(host)' can't be resolved to an address; check its spelling")
-    }
-
-    /// NIO's resolver can't be asked for a family. For `localhost` it may give `::1`, where a default server does not
-    /// listen.
-    private static func resolve(_ host: String, port: UInt16, family: Int32) -> [UInt8]? {
-        var hints = addrinfo()
-        hints.ai_family = family
-        hints.ai_socktype = Int32(SOCK_STREAM.rawValue)
-        // Unsafe: getaddrinfo allocates the list, which is freed below, and gives each address's length.
-        var found: UnsafeMutablePointer<addrinfo>?
-        guard getaddrinfo(host, String(port), &hints, &found) == 0, let found else { return nil }
-        defer { freeaddrinfo(found) }
-        return found.pointee.ai_addr.map {
-            Array(UnsafeRawBufferPointer(start: $0, count: Int(found.pointee.ai_addrlen)))
-        }
+        (self.host, self.port, self.address) = (host, port, address)
     }
 
     /// The 4 or 16 bytes of the host's address, in network byte order.
-    package var hostBytes: [UInt8] { Array(family == AF_INET ? address[4..<8] : address[8..<24]) }
+    package var hostBytes: [UInt8] { Array(address.bytes[address.family == AF_INET ? 4..<8 : 8..<24]) }
 
-    /// Whether the host is this machine: only such an address can be bound.
-    package var isLocal: Bool {
-        let probe = socket(family, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard probe >= 0 else { return false }
-        defer { close(probe) }
-        var anyPort = address
-        anyPort.replaceSubrange(2..<4, with: [0, 0])
-        return Self.call(with: anyPort) { bind(probe, $0, $1) } == 0
-    }
+    /// Whether the host is this machine.
+    package var isLocal: Bool { address.host.map(ResolvedAddress.isOwn) ?? false }
 
     /// Replaces the host of an address that stands for all interfaces, such as `0.0.0.0:9092`, with this one.
     package func replacingWildcard(in other: String) -> String {
@@ -79,34 +54,25 @@ package struct SocketAddress: Hashable, Sendable, CustomStringConvertible {
         return String(description.dropLast(String(port).count) + other.dropFirst(wildcard.count))
     }
 
-    private static func call(
-        with address: [UInt8], _ function: (UnsafePointer<sockaddr>?, socklen_t) -> Int32
-    ) -> Int32 {
-        // Unsafe: only the kernel reads the bytes, and only during the call.
-        address.withUnsafeBytes {
-            function($0.baseAddress?.assumingMemoryBound(to: sockaddr.self), socklen_t($0.count))
-        }
-    }
-
     /// Opens a non-blocking TCP socket and begins to connect it, with Nagle's delay off.
     /// - Returns: the descriptor, or -1 with errno set when the peer refuses at once or no socket can be had.
     package func beginConnect() -> Int32 {
         openSocket(level: Int32(IPPROTO_TCP), option: TCP_NODELAY) { socket in
-            Self.call(with: address) { connect(socket, $0, $1) } == 0 || errno == EINPROGRESS
+            address.call { connect(socket, $0, $1) } == 0 || errno == EINPROGRESS
         }
     }
 
     /// A non-blocking listener here, or -1 with errno set.
     package func listen() -> Int32 {
         openSocket(level: SOL_SOCKET, option: SO_REUSEADDR) { socket in
-            Self.call(with: address) { bind(socket, $0, $1) } == 0 && Glibc.listen(socket, 128) == 0
+            address.call { bind(socket, $0, $1) } == 0 && Glibc.listen(socket, 128) == 0
         }
     }
 
     /// Opens a non-blocking TCP socket with one option on. If `start` fails, closes it and keeps errno.
     private func openSocket(level: Int32, option: Int32, start: (Int32) -> Bool) -> Int32 {
         let socket = Glibc.socket(
-            family, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
+            address.family, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
         guard socket >= 0 else { return -1 }
         var one: Int32 = 1
         setsockopt(socket, level, option, &one, socklen_t(MemoryLayout<Int32>.size))
