@@ -3,6 +3,7 @@
 import Base
 package import Foundation
 import Glibc
+import LabKit
 package import LoadCore
 
 /// A run's claim on its folder: a lock on the file `<folder>.loadgen-claim`. The kernel takes the lock back when the
@@ -116,10 +117,8 @@ package final class DataClaim {
 
     /// Returns the processes whose `--data` is in `folder`. Zombies have no command line, so they are not listed.
     package static func processes(usingDataBelow folder: String) -> [pid_t] {
-        let names = (try? FileManager.default.contentsOfDirectory(atPath: "/proc")) ?? []
-        return names.compactMap { pid_t($0) }.filter { pid in
-            guard let line = FileManager.default.contents(atPath: "/proc/\(pid)/cmdline") else { return false }
-            let words = line.split(separator: 0).map { String(decoding: $0, as: UTF8.self) }
+        SystemFiles.processes.filter { pid in
+            let words = SystemFiles.text("/proc/\(pid)/cmdline").split(separator: "\0")
             return zip(words, words.dropFirst()).contains { $0 == "--data" && $1.hasPrefix(folder + "/") }
         }
     }

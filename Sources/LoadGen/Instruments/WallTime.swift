@@ -1,7 +1,6 @@
 // Wall-clock time, for names and timestamps. Don't use it to measure durations.
 import Base
 internal import Foundation
-import Glibc
 
 /// A moment of civil time, UTC, for file names and report headers.
 public struct WallTime: Hashable, Sendable {
@@ -26,23 +25,13 @@ public struct WallTime: Hashable, Sendable {
 
     /// The time in the form `20261121T101502Z`.
     public var compact: String {
-        formatted("%Y%m%dT%H%M%SZ")
+        Date.ISO8601FormatStyle(dateSeparator: .omitted, timeSeparator: .omitted).format(wholeSecond)
     }
 
     /// The time in the form `2026-11-21T10:15:02.118Z`.
-    public var iso8601: String {
-        let fraction = String((milliseconds % 1000 + 1000) % 1000)
-        return formatted("%Y-%m-%dT%H:%M:%S") + "." + String(repeating: "0", count: 3 - fraction.count) + fraction + "Z"
-    }
+    public var iso8601: String { "\(wholeSecond.ISO8601Format().dropLast()).\(String(1000 + fraction).suffix(3))Z" }
 
-    private func formatted(_ pattern: String) -> String {
-        // Rounds down, also before 1970.
-        var seconds = time_t(milliseconds / 1000) - (milliseconds % 1000 < 0 ? 1 : 0)
-        var parts = tm()
-        gmtime_r(&seconds, &parts)
-        return withUnsafeTemporaryAllocation(of: CChar.self, capacity: 64) { buffer in
-            let count = strftime(buffer.baseAddress!, buffer.count, pattern, &parts)
-            return String(decoding: buffer[..<count].map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        }
-    }
+    /// The milliseconds since the second began. A `Date` would round them.
+    private var fraction: Int64 { (milliseconds % 1000 + 1000) % 1000 }
+    private var wholeSecond: Date { Date(timeIntervalSince1970: (Double(milliseconds) / 1000).rounded(.down)) }
 }

@@ -44,7 +44,9 @@ extension String {
         return text
     }
 
-    private static func hex(_ number: some BinaryInteger, digits: Int) -> String {
-        String(("000" + String(number, radix: 16)).suffix(digits))
+    /// A number in lower-case hexadecimal, with zeros in front up to `digits`.
+    package static func hex(_ number: some BinaryInteger, digits: Int) -> String {
+        let text = String(number, radix: 16)
+        return String(repeating: "0", count: Swift.max(0, digits - text.count)) + text
     }
 }

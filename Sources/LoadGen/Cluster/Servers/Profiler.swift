@@ -24,13 +24,8 @@ package final class Profiler {
     ///   - busySeconds: the most processor time that the servers can use afterwards.
     package init(processes: [pid_t], delaySeconds: Double, busySeconds: Double) throws(LoadGenError) {
         guard !processes.isEmpty else { throw .failed("the servers' processes are not known on this machine") }
-        var template = Array((NSTemporaryDirectory() + "/loadgen-profile-XXXXXX").utf8CString)
-        // Unsafe: mkdtemp returns a pointer into `template`, which is copied at once.
-        let made: String? = template.withUnsafeMutableBufferPointer { bytes in
-            guard let start = bytes.baseAddress, mkdtemp(start) != nil else { return nil }
-            return String(cString: start)
-        }
-        guard let made else { throw .failed("can't create a folder in \(NSTemporaryDirectory())") }
+        let made = NSTemporaryDirectory() + "/loadgen-profile-\(UUID())"
+        guard mkdir(made, 0o700) == 0 else { throw .failed("can't create a folder in \(NSTemporaryDirectory())") }
         folder = made
         let hertz = Int(max(1, min(Self.hertzMax, Self.samplesMax / busySeconds)))
         let span = "-D \(Int(delaySeconds * 1000) + 1) -p \(processes.map(String.init).joined(separator: ","))"

@@ -1,6 +1,7 @@
 // Reads facts about this process from /proc: the bytes that it wrote to the page cache, and its peak memory. A fact
 // that the system does not give is nil, never a guess.
 package import Glibc
+import LabKit
 
 package enum ProcessFacts {
     /// Bytes that this process caused to be sent to storage, less those of files removed before they were sent
@@ -35,15 +36,7 @@ package enum ProcessFacts {
     }
 
     package static func field(_ name: String, in path: String) -> UInt64? {
-        guard let file = fopen(path, "r") else { return nil }
-        defer { fclose(file) }
-        var line = [CChar](repeating: 0, count: 256)
-        while fgets(&line, Int32(line.count), file) != nil {
-            let text = String(decoding: line.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
-            guard let value = value(of: name, line: text) else { continue }
-            return value
-        }
-        return nil
+        SystemFiles.text(path).split(separator: "\n").lazy.compactMap { value(of: name, line: String($0)) }.first
     }
 
     /// `name: 123 kB` → 123; nil for other lines.

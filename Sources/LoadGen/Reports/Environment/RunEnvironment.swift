@@ -94,8 +94,8 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
 
     /// As ``capture(dataFolder:checkout:built:)``, but starts no process: Swift and the branch stay unknown.
     package static func captureMachine(dataFolder: String, built: String? = builtCommit) -> RunEnvironment {
-        let mount = mountPoint(of: dataFolder, mounts: text("/proc/self/mounts") ?? "")
-        let cpuInfo = text("/proc/cpuinfo") ?? ""
+        let mount = mountPoint(of: dataFolder, mounts: SystemFiles.text("/proc/self/mounts"))
+        let cpuInfo = SystemFiles.text("/proc/cpuinfo")
         var names = utsname()
         uname(&names)
         return RunEnvironment(
@@ -150,7 +150,7 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
     private static func hypervisor(_ cpuInfo: String) -> String {
         guard let flags = field("flags", in: cpuInfo) else { return unknown }
         guard flags.split(separator: " ").contains("hypervisor") else { return "none" }
-        let product = text("/sys/class/dmi/id/sys_vendor") ?? ""
+        let product = trimmed(SystemFiles.text("/sys/class/dmi/id/sys_vendor"))
         return product.isEmpty ? "yes" : product
     }
 
@@ -174,11 +174,6 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
 
     private static func trimmed(_ text: some StringProtocol) -> String {
         text.trimmingCharacters(in: .whitespacesAndNewlines)
-    }
-
-    private static func text(_ path: String) -> String? {
-        guard let data = FileManager.default.contents(atPath: path) else { return nil }
-        return trimmed(String(decoding: data, as: UTF8.self))
     }
 
     private static func string<Name>(_ name: Name) -> String {

@@ -2,6 +2,7 @@
 // `controller` or a partition's group as metrics name it (`partition-16`, or `16`). With `index`, the node waits until
 // that entry is applied. A partition is hashed through that entry; the other groups are hashed as they are then, which
 // may be further. `applied` in the answer is the index that was hashed.
+import Base
 import Broker
 package import Cluster
 import FrontEndKit
@@ -32,9 +33,9 @@ extension HTTPRoutes {
         var body = JSONText()
         body.write("group", group == .keyValue ? "kv" : "\(group)")
         body.write("applied", found.applied)
-        body.write("hash", Self.hexadecimal(found.hash))
+        body.write("hash", String.hex(found.hash, digits: 16))
         if group == .keyValue {
-            body.write("sessions", Self.hexadecimal(found.sessions))
+            body.write("sessions", String.hex(found.sessions, digits: 16))
             body.write("keys", found.keys)
         } else {
             body.write("first", found.first)
@@ -77,11 +78,5 @@ extension HTTPRoutes {
             guard let number = UInt64(digits), number >= GroupID.firstPartition.rawValue else { return nil }
             return GroupID(rawValue: number)
         }
-    }
-
-    /// 16 digits.
-    private static func hexadecimal(_ value: UInt64) -> String {
-        let digits = String(value, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
     }
 }

@@ -1,5 +1,6 @@
 // The trace context that clients send in the `traceparent` header (W3C Trace Context, level 1). An invalid header is
 // ignored, as the standard requires: tracing must never make a request fail.
+import Base
 import Tracing
 
 /// The ids of a span, as `traceparent` has them: lower case hexadecimal.
@@ -42,10 +43,7 @@ package struct TraceContext: Hashable, Sendable {
     }
 
     /// 16 digits, not all of them zero.
-    private static func random() -> String {
-        let digits = String(UInt64.random(in: 1 ... .max), radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
-    }
+    private static func random() -> String { .hex(UInt64.random(in: 1 ... .max), digits: 16) }
 }
 
 /// The context key of the current span.
