@@ -21,6 +21,16 @@ extension PlainKeysOnly {
     ) { completion(.success(answer)) }
 
     var watches: WatchHub? { nil }
+    var census: KeyCensus? { nil }
+    var readsAtOnce: Bool { false }
+    var keepsHistory: Bool { false }
+    var lacksWholeTransactions: Bool { false }
+    func finishShortWrite(maySync: Bool, after propose: () -> Void) { propose() }
+    func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? { nil }
+    func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? { nil }
+    func withValuesAtOnce(
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+    ) -> Int { 0 }
     func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
         KeyspaceAnswer(revision: 0, now: 0, outcome: .refused(request.problem ?? .invalid("this store is a fake")))
     }
