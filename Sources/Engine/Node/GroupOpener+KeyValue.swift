@@ -22,7 +22,7 @@ extension GroupOpener {
     ///   - initial: the members that the group began with.
     ///   - blocking: runs the service's reads.
     ///   - opening: opens the group again after trouble.
-    ///   - clock: see ``KeyValueMachine/init(store:snapshots:limits:diagnostics:clock:)``.
+    ///   - clock: returns monotonic nanoseconds.
     func startKeyValue(
         on host: ClusterHost, initial: GroupMembership, blocking: any BlockingExecutor,
         opening: any BlockingExecutor, clock: @escaping @Sendable () -> UInt64

@@ -99,7 +99,7 @@ package struct Progress: Hashable, Sendable {
     /// The recovery and attempt numbers, which an append carries and its response echoes.
     var context: UInt64 { recovery | attempt & ((1 << Recovery.numberShift) - 1) }
 
-    /// Whether a response belongs to an earlier attempt. Peers of older versions echo 0, which never counts as late.
+    /// Whether a response belongs to an earlier attempt. One to a snapshot has 0, which never counts as late.
     func isLate(_ context: UInt64) -> Bool { context != 0 && context != self.context }
 
     /// While probing: whether an acknowledgement answers the current probe. An earlier one advances `match`, but more

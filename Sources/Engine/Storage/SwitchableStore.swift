@@ -63,7 +63,9 @@ package final class SwitchableStore: Sendable {
     }
 
     /// Whether `store` is the current one, and is not being replaced.
-    private func keeps(_ store: any StorageEngine) -> Bool { state.withLock { !$0.isSwitching && $0.current === store } }
+    private func keeps(_ store: any StorageEngine) -> Bool {
+        state.withLock { !$0.isSwitching && $0.current === store }
+    }
 
     /// Runs a step of maintenance. If it fails while the store is being replaced, there was nothing to do.
     private func maintain(_ step: (any StorageEngine) throws(StorageError) -> Bool) throws(StorageError) -> Bool {

@@ -114,8 +114,7 @@ struct MemberAnswer: Sendable {
         return reports
     }
 
-    /// Returns a group's members as its newest replica names them. A replica of an older version names none. If no
-    /// replica does, the group's placement stands in.
+    /// Returns a group's members as its newest replica names them. If none does, the group's placement stands in.
     static func configuration(of group: PlacedGroup, by answers: [NodeID: MemberAnswer]) -> Configuration {
         // `Configuration` takes each id once, in ascending order, and never 0.
         func ascending(_ nodes: [NodeID]) -> [NodeID] { Set(nodes).filter { $0.rawValue != 0 }.sorted() }

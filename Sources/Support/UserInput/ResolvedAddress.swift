@@ -1,5 +1,5 @@
-// The one call of the system's resolver. SwiftNIO's gives only the first address, and can't be asked for a family: for
-// `localhost` it may give `::1`, where a default server does not listen.
+// The system's resolver, for callers that need all addresses or one family. SwiftNIO's gives only the first: for
+// `localhost` that may be `::1`, where a default server does not listen.
 package import Glibc
 
 /// An IPv4 or IPv6 address with a port, as the kernel takes it.

@@ -39,7 +39,7 @@ struct Echo: Hashable {
     var storesNoKeys: Bool = false
     /// The sender leads the keys, and has been unable to commit for seconds.
     var commitsNoKeys: Bool = false
-    /// The sender's Unix time in milliseconds; 0 from an older version.
+    /// The sender's Unix time in milliseconds; 0 if it has no clock.
     var wallTime: UInt64 = 0
     /// The time on which a majority has last agreed, continued by the sender's monotonic clock; 0 if it knows none.
     var agreedTime: UInt64 = 0
@@ -165,7 +165,7 @@ enum PeerCodec {
         writer.fillLength(from: start)
     }
 
-    /// Encodes an echo as a heartbeat (or response) of a nonexistent group, so that older versions drop it.
+    /// Encodes an echo as a heartbeat (or response) of a nonexistent group.
     static func encode(_ echo: Echo, from: NodeID, to: NodeID, into writer: inout ByteWriter) {
         var message = Message(echo.isAnswer ? .heartbeatResponse : .heartbeat, from: from, to: to, term: 0)
         message.context = echo.time

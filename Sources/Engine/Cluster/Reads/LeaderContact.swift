@@ -1,6 +1,5 @@
 // Tracks the last time at which a follower had everything that its leader had committed. Bounded-staleness reads use it
-// (like Consul's last contact). A heartbeat of an older version has the commit index only up to the follower's match
-// index, so such heartbeats alone don't prove that a new or lagging node is fresh.
+// (like Consul's last contact). Heartbeats alone don't prove that a new or lagging node is fresh.
 import Raft
 
 struct LeaderContact {

@@ -24,7 +24,7 @@ package struct ClusterDocument: Codable, Sendable {
         package var behind: UInt64?
         /// The highest feature level that it supports; nil if unknown.
         package var featureLevel: UInt32?
-        /// Whether its disk is nearly full, as far as the answering node knows. Older versions omit it.
+        /// Whether its disk is nearly full, as far as the answering node knows.
         var lacksRoom: Bool?
     }
     package struct GroupDocument: Codable, Sendable {
@@ -49,7 +49,7 @@ package struct ClusterDocument: Codable, Sendable {
     package var cluster: String
     /// The index of the controller's entry that set the desired membership.
     package var version: UInt64
-    /// The feature level that all members support. Older versions omit it.
+    /// The feature level that all members support.
     package var featureLevel: UInt32?
     package var members: [MemberDocument]
     package var groups: [GroupDocument]
