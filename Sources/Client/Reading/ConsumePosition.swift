@@ -59,8 +59,7 @@ final class ConsumePosition: Sendable {
     /// The server says where the stream begins.
     func beginStream(at offset: UInt64, highWatermark: UInt64, of partitionID: UInt64) {
         state.withLock { state in
-            // An older server sends no id.
-            if partitionID != 0 { state.partitionID = partitionID }
+            state.partitionID = partitionID
             state.start = .offset(offset)
             state.goal = highWatermark
         }
