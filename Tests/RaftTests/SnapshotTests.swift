@@ -42,6 +42,18 @@ import Testing
         #expect(solo.drain().messages.of(.append, to: 2).map { $0.entries.map(\.index) } == [[5]])
     }
 
+    /// The log is kept for live members, whenever between two checks of the quorum the host asks.
+    @Test func aMemberThatAnswersIsLiveAtEveryTick() {
+        var solo = Solo()
+        solo.leadAndCommit()
+        for _ in 0..<100 {
+            solo.tick(1)
+            #expect(solo.core.progress[1].isLive)
+            solo.receive(.heartbeatResponse, from: 2, term: solo.core.term)
+        }
+        #expect(solo.core.role == .leader && !solo.core.progress[2].isLive)
+    }
+
     @Test func acknowledgementBeforeTheReportEndsTheTransfer() {
         var solo = Solo(terms: [1, 1, 1, 1], commit: 4)
         solo.lead()

@@ -76,6 +76,10 @@ package struct Progress: Hashable, Sendable {
     var allowedBytes: Int = .max
     /// Whether the leader has had contact with the member since the last quorum check.
     package var recentActive = false
+    /// The same for the period before that check. True in a leadership's first period.
+    var wasActive: Bool = true
+    /// Whether the member answers. Unlike `recentActive`, this stays true right after a quorum check.
+    package var isLive: Bool { recentActive || wasActive }
     /// The commit index that the member will know once everything sent has arrived.
     var sentCommit: LogIndex = 0
     /// Newest read round that the member echoed in this term.
@@ -117,7 +121,7 @@ package struct Progress: Hashable, Sendable {
         state = .probe
         isWaiting = false
         awaitsEntries = false
-        recentActive = false
+        (recentActive, wasActive) = (false, true)
         sentCommit = 0
         readAck = 0
         window.removeAll()

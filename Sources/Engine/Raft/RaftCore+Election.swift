@@ -94,7 +94,9 @@ extension RaftCore {
             guard node != id, let slot = slot(of: node) else { return .granted }
             return progress[slot].recentActive ? .granted : .rejected
         }
-        for slot in progress.indices { progress[slot].recentActive = false }
+        for slot in progress.indices {
+            progress[slot].wasActive = exchange(&progress[slot].recentActive, with: false)
+        }
         return isActive == .won
     }
 

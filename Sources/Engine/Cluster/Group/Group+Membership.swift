@@ -61,7 +61,7 @@ extension Group {
         guard core.role == .leader, !core.configuration.learners.isEmpty else { return false }
         let target = target(orElse: all)
         return core.progress.contains { learner in
-            learner.recentActive && core.configuration.learners.contains(learner.id)
+            learner.isLive && core.configuration.learners.contains(learner.id)
                 && target.voters.contains(learner.id)
         }
     }

@@ -233,7 +233,7 @@ final class GroupSnapshots {
     private func firstNeededByLive(of group: Group, within bytes: UInt64, except skipped: [NodeID] = []) -> LogIndex {
         guard group.core.role == .leader else { return .max }
         var first = LogIndex.max
-        for member in group.core.progress where member.recentActive && member.id != group.core.id {
+        for member in group.core.progress where member.isLive && member.id != group.core.id {
             if !skipped.contains(member.id) { first = min(first, member.match + 1) }
         }
         return max(first, log.file.index(leaving: bytes))
