@@ -10,7 +10,7 @@ import Testing
 @testable import Cluster
 
 /// A store that covers every entry, so that the log is trimmed as soon as it has two segments.
-private final class CoveringStore: SnapshotStore {
+final class CoveringStore: SnapshotStore {
     let fileSystem: any FileSystem
     let format = "test"
     let incomingFolder = "data/incoming"

@@ -53,7 +53,7 @@ final class GroupSnapshots {
         guard group.core.role == .leader else { return nil }
         return SnapshotSender.Leadership(
             term: group.core.term, logStart: log.file.firstIndex, snapshotIndex: group.core.snapshot.index,
-            isTrimming: trimmer.isTrimming)
+            isTrimming: trimmer.isTrimming, needsSpace: context.diskBudget.isTight && source.store.duplicatesLog)
     }
 
     /// Queues snapshots for members that need entries the log no longer has.

@@ -6,7 +6,7 @@ struct IncomingSnapshot {
     enum Verdict { case expected, old, gap }
 
     let peer: NodeID
-    let transfer: UInt64
+    var transfer: UInt64
     /// The leader's term at the time of the offer.
     let term: Term
     let manifest: SnapshotManifest

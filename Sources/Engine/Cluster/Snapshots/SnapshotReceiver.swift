@@ -34,6 +34,12 @@ struct SnapshotReceiver {
         _ manifest: SnapshotManifest, term: Term, transfer: UInt64, from peer: NodeID, committed: LogIndex,
         capacity: UInt64, now: UInt64, into effects: inout SnapshotEffects
     ) {
+        // Checking a large store looks like a standstill to the leader. Its next offer must not undo that work.
+        if let known = incoming, known.phase == .verifying, (known.peer, known.term) == (peer, term),
+            known.manifest == manifest
+        {
+            incoming?.transfer = transfer
+        }
         if let incoming {
             if incoming.transfer == transfer, incoming.peer == peer {
                 self.incoming?.hear(now: now)

@@ -13,6 +13,8 @@ struct SnapshotSender {
         var snapshotIndex: LogIndex
         /// Whether the log is being trimmed. No transfer begins meanwhile, because `logStart` is about to move.
         var isTrimming: Bool
+        /// Whether this disk needs the space of the log that a transfer holds.
+        var needsSpace: Bool
     }
     private struct Checkpoint {
         var folder: String
@@ -87,7 +89,7 @@ struct SnapshotSender {
                             "\(source.group): member \(transfer.peer) timed out while receiving a snapshot"
                         ))
                     end(index: 0, now: now, into: &effects)
-                } else if !waiting.isEmpty,
+                } else if !waiting.isEmpty || leadership.needsSpace,
                     now >= transfer.progress.since + standstillTimeouts * source.settings.timeout
                 {
                     // A member whose disk hangs still answers, and the one that waits may be needed for a majority.
@@ -95,6 +97,7 @@ struct SnapshotSender {
                         (.snapshotFailed, "\(source.group): the snapshot for member \(transfer.peer) stands still"))
                     standstillTimeouts += 1
                     end(index: 0, now: now, into: &effects)
+                    if leadership.needsSpace { dropCheckpoint(into: &effects) }
                 } else if now >= max(transfer.lastHeard, transfer.lastOffer) + source.settings.retryInterval {
                     offer(now: now, term: leadership.term, into: &effects)
                 }
