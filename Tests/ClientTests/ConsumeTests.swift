@@ -68,7 +68,7 @@ import Testing
                 of: "events", partition: 0, at: position, options: ReadOptions(follows: false))
             for try await record in records { #expect(record.offset == 0) }
             #expect(cluster.state.withLock { $0.consumes.map(\.partitionID) } == [7])
-            #expect(position.partitionID == 7, "a server that does not say it changes nothing")
+            #expect(position.partitionID == 7)
             await client.close()
         }
     }

@@ -205,6 +205,7 @@ struct FakeBroker: Strata_V1_LogBroker.SimpleServiceProtocol {
         try await response.write(
             .with {
                 $0.startOffset = start
+                $0.partitionID = 7
                 $0.highWatermark = end
             })
         for batch in state.read(partition, from: start).prefix(state.batchesPerStream ?? .max) {

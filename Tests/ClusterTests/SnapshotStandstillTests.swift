@@ -8,7 +8,7 @@ import Testing
 
 @Suite(.shared) struct SnapshotStandstillTests {
     private let source = SnapshotSource(
-        group: .keyValue, store: CoveringStore(fileSystem: SimulatedFileSystem()), settings: SnapshotSettings(),
+        group: .keyValue, store: CoveringStore(fileSystem: SimulatedFileSystem(seed: 1)), settings: SnapshotSettings(),
         counters: SnapshotCounters())
     private let members = GroupMembership(configuration: Configuration(voters: [NodeID(1), NodeID(2)]), version: 0)
     private let point = SnapshotPoint(index: 70, term: 3)
