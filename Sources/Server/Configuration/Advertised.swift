@@ -1,7 +1,7 @@
 // The addresses that this node advertises to peers and clients. Nobody can dial a wildcard (0.0.0.0, ::), so for such a
 // listener the host comes from `--advertise`, or from the interface that routes to the peers. A wildcard must never be
 // advertised to a cluster.
-import Glibc
+import Foundation
 import UserInput
 
 /// The value of `--advertise`: `node1.example`, `node1.example:9092`, `http=www.example:80,peers=10.0.0.1:7004`.
@@ -69,8 +69,6 @@ enum ReachableHost {
             let address = ResolvedAddress.all(of: target.host, port: target.port, family: family).first
             if let host = address?.source?.host { return host }
         }
-        var name = [CChar](repeating: 0, count: 256)
-        gethostname(&name, name.count - 1)
-        return String(decoding: name.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+        return ProcessInfo.processInfo.hostName
     }
 }
