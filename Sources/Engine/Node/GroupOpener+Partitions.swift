@@ -5,6 +5,7 @@ import Broker
 import Cluster
 import FileIO
 import Raft
+import ReplicatedStore
 import SegmentedLog
 import Synchronization
 
@@ -113,16 +114,22 @@ extension GroupOpener {
     }
 
     /// Completes a snapshot installation that a crash interrupted. Until then the log may be stale, short or empty.
-    /// - Parameter finish: installs the state file and resets the log.
+    /// - Parameters:
+    ///   - store: nil for a group whose snapshot is a state file.
+    ///   - finish: installs the state and resets the log.
     func finishInstall(
-        _ files: GroupFiles,
+        _ files: GroupFiles, store: (place: StorePlace, state: HardStateFile)? = nil,
         by finish: (SnapshotManifest, SegmentedLog, MembershipFile) throws(SnapshotFailure) -> Void
     ) throws(NodeError) {
         do {
-            guard let manifest = try SnapshotFolder.recover(directory(of: files), fileSystem: fileSystem) else {
-                return
-            }
-            let state = try openState(of: files)
+            let manifest =
+                if let place = store?.place {
+                    try StoreSnapshots.recover(directory: place.folder, kind: place.engine, fileSystem: fileSystem)
+                } else {
+                    try SnapshotFolder.recover(directory(of: files), fileSystem: fileSystem)
+                }
+            guard let manifest else { return }
+            let state = try store?.state ?? openState(of: files)
             let log = try openLog(of: files, floor: nil)
             try finish(manifest, log, membershipFile(of: files.name))
             var record = state.record

@@ -42,7 +42,11 @@ extension GroupOpener {
         _ files: GroupFiles, _ state: HardStateFile, with place: StorePlace, repair: ReplicaRepair?
     ) throws(NodeError) -> OpenedStore {
         // This also removes the checkpoints, whose links would hold the space of the old files.
-        try finishInstall(files, state, place)
+        try finishInstall(files, store: (place, state)) { (manifest, log, members) throws(SnapshotFailure) in
+            try StoreSnapshots.finishRecovery(
+                manifest, log: log, membershipFile: members, directory: place.folder, kind: place.engine,
+                fileSystem: fileSystem)
+        }
         if case .rebuild(let damage) = repair {
             try beginRebuilding(files, state, because: damage)
             try setAside(place.storeFolder)
@@ -101,29 +105,6 @@ extension GroupOpener {
             options: place.options, fileSystem: fileSystem, logRetainedBytesMax: place.logRetainedBytesMax,
             check: place.check)
         return OpenedStore(store: store, snapshots: snapshots, group: group)
-    }
-
-    /// Completes a snapshot installation that a crash interrupted. Until then the log may be stale, short or empty.
-    private func finishInstall(_ files: GroupFiles, _ state: HardStateFile, _ place: StorePlace) throws(NodeError) {
-        do {
-            guard
-                let manifest = try StoreSnapshots.recover(
-                    directory: place.folder, kind: place.engine, fileSystem: fileSystem)
-            else { return }
-            let log = try openLog(of: files, floor: nil)
-            try StoreSnapshots.finishRecovery(
-                manifest, log: log, membershipFile: membershipFile(of: files.name), directory: place.folder,
-                kind: place.engine, fileSystem: fileSystem)
-            var record = state.record
-            record.floor = log.durableEnd
-            try state.store(record)
-        } catch let failure as SnapshotFailure {
-            throw .snapshot(failure)
-        } catch let error as SegmentedLogError {
-            throw .log(error)
-        } catch {
-            throw .inconsistent("\(error)")
-        }
     }
 
     func openStore(_ place: StorePlace) throws(NodeError) -> SwitchableStore {
