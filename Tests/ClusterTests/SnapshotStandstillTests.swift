@@ -35,6 +35,32 @@ import Testing
         #expect(sender.sentIndex == (needsSpace ? nil : point.index))
     }
 
+    @Test func aMemberWhoseDiskHangsAsksForNothingMore() throws {
+        var (receiver, effects) = (SnapshotReceiver(source: source), SnapshotEffects())
+        let manifest = SnapshotManifest(format: "test", checkpoint: 1, point: point, membership: members, files: files)
+        func answer(to transfer: UInt64) -> String {
+            receiver.offered(
+                manifest, term: 3, transfer: transfer, from: NodeID(1), committed: 0, capacity: .max, now: 0,
+                into: &effects)
+            return switch effects.messages.popLast()?.message.content {
+            case .want?: "want"
+            case .received?: "received"
+            case .finished(0, _)?: "refused"
+            default: "none"
+            }
+        }
+        #expect(answer(to: 1) == "none" && answer(to: 2) == "refused")
+        guard case .prepared(let received, _) = try #require(effects.tasks.last).perform({ _, _ in }).content else {
+            throw SnapshotFailure("the first task prepares the files")
+        }
+        receiver.prepared(received, .success([0]), now: 0, into: &effects)
+        let chunk = SnapshotChunk(file: 0, offset: 0, checksum: 0, bytes: .slice([1, 2, 3, 4]))
+        receiver.receive(chunk, transfer: 1, from: NodeID(1), now: 0, into: &effects)
+        #expect(answer(to: 1) == "received" && answer(to: 2) == "refused")
+        receiver.written(received, .success(4), now: 0, into: &effects)
+        #expect(answer(to: 1) == "want" && effects.tasks.count == 2)
+    }
+
     @Test func aNewOfferOfTheSameCheckpointKeepsARunningCheck() throws {
         var (receiver, effects) = (SnapshotReceiver(source: source), SnapshotEffects())
         let manifest = SnapshotManifest(format: "test", checkpoint: 1, point: point, membership: members, files: files)

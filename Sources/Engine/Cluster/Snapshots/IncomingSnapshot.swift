@@ -41,6 +41,9 @@ struct IncomingSnapshot {
         phase == .preparing ? manifest.byteCount : manifest.byteCount(of: wanted[position...], from: offset)
     }
 
+    /// Whether the disk has yet to take what has arrived. Asking for more would only pile it up in memory.
+    var waitsForDisk: Bool { phase == .preparing || writing > 0 }
+
     mutating func hear(now: UInt64) { lastHeard = now }
 
     mutating func enter(_ phase: Phase) { self.phase = phase }

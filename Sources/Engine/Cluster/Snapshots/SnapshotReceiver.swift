@@ -43,7 +43,7 @@ struct SnapshotReceiver {
         if let incoming {
             if incoming.transfer == transfer, incoming.peer == peer {
                 self.incoming?.hear(now: now)
-                if incoming.phase == .receiving {
+                if incoming.phase == .receiving, !incoming.waitsForDisk {
                     ask(into: &effects)
                 } else {
                     say(.received(incoming.received), transfer, peer, into: &effects)
@@ -51,6 +51,12 @@ struct SnapshotReceiver {
                 return
             }
             if isInstalling { return }
+            if incoming.waitsForDisk {
+                // A leader keeps its log for a transfer, but not for a member that refuses.
+                self.incoming?.hear(now: now)
+                let reason = "its disk is still busy with an earlier snapshot"
+                return say(.finished(index: 0, reason: reason), transfer, peer, into: &effects)
+            }
         }
         guard manifest.format == source.store.format else {
             let reason = "this node keeps its state as \(source.store.format), the snapshot is \(manifest.format)"
