@@ -21,7 +21,7 @@ final class EntryRows: RowSource {
     /// The last write of each key, for the batch's bytes before `indexedBytes`.
     private var writes: [Write] = []
     /// This table is never iterated, so the process's hash seed can't affect the rows.
-    private var placeByHash: [Int: Int] = [:]
+    private var placeByHash: [KeyDigest: Int] = [:]
     private var byKey: WritesByKey = WritesByKey()
     private var deletedSpans: [KeyspaceRows.Span] = []
     private var indexedBytes: Int = EntryRows.emptyBytes
@@ -83,34 +83,40 @@ final class EntryRows: RowSource {
     }
 
     func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
-        catchUp()
         var value: [UInt8]?
-        if !writes.isEmpty, let place = key.withUnsafeBytes({ place(of: $0, hash: Self.hash($0)) }) {
-            value = writes[place].value.map { Array(batch.bytes[$0]) }
-        } else if !isInDeletedSpan(key) {
+        try withRow(key, isCopied: true) { value = Array($0) }
+        return value
+    }
+
+    func withRow(_ key: [UInt8], isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void) throws(KeyspaceError) {
+        var bytes = 0
+        // The key is only read during the call.
+        try key.span.bytes.withUnsafeBytes { (key) throws(KeyspaceError) in
+            try peek(key) { value in
+                guard let value else { return }
+                bytes = value.count
+                body(value)
+            }
+        }
+        try count(rows: 1, bytes: bytes)
+    }
+
+    /// Shows a row without a copy, and counts nothing. The bytes are valid until `body` returns.
+    func peek(_ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) throws(KeyspaceError) {
+        catchUp()
+        if !writes.isEmpty, let place = place(of: key, hash: KeyDigest(key)) {
+            batch.bytes.withUnsafeBytes { bytes in body(writes[place].value.map { .init(rebasing: bytes[$0]) }) }
+        } else if isInDeletedSpan(key) {
+            body(nil)
+        } else if !store.withValueInMemory(of: key, body) {
+            let value: [UInt8]?
             do throws(StorageError) {
                 value = try store.get(key)
             } catch {
                 throw .storage(error)
             }
-        }
-        try count(rows: 1, bytes: value?.count ?? 0)
-        return value
-    }
-
-    /// Shows a row without a copy, and counts nothing. The bytes are valid until `body` returns.
-    /// - Returns: false if the store fails; `body` did not run then.
-    func peek(_ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) -> Bool {
-        catchUp()
-        if !writes.isEmpty, let place = place(of: key, hash: Self.hash(key)) {
-            batch.bytes.withUnsafeBytes { bytes in body(writes[place].value.map { .init(rebasing: bytes[$0]) }) }
-        } else if isInDeletedSpan(key) {
-            body(nil)
-        } else if !store.withValueInMemory(of: key, body) {
-            guard case .success(let value) = Result(catching: { try store.get(Array(key)) }) else { return false }
             if let value { value.withUnsafeBytes { body($0) } } else { body(nil) }
         }
-        return true
     }
 
     func forEachRow(
@@ -197,7 +203,7 @@ final class EntryRows: RowSource {
                     continue
                 }
                 let value = operation.kind == .put ? range(of: operation.value) : nil
-                let hash = Self.hash(operation.key)
+                let hash = KeyDigest(operation.key)
                 if let place = place(of: operation.key, hash: hash) {
                     writes[place].value = value
                 } else {
@@ -216,19 +222,30 @@ final class EntryRows: RowSource {
         }
     }
 
-    private func place(of key: UnsafeRawBufferPointer, hash: Int) -> Int? {
+    private func place(of key: UnsafeRawBufferPointer, hash: KeyDigest) -> Int? {
         var candidate = placeByHash[hash]
-        while let place = candidate, !key.elementsEqual(batch.bytes[writes[place].key]) {
+        // The batch's bytes are only compared.
+        while let place = candidate,
+            !batch.bytes.withUnsafeBytes({ key.hasSameBytes(as: .init(rebasing: $0[writes[place].key])) })
+        {
             candidate = writes[place].sibling
         }
         return candidate
     }
+}
 
-    private static func hash(_ key: UnsafeRawBufferPointer) -> Int {
+/// The hash of a key, with the process's secret seed. A dictionary takes it as it is, instead of hashing it again.
+struct KeyDigest: Hashable {
+    private let value: Int
+
+    init(_ key: UnsafeRawBufferPointer) {
         var hasher = Hasher()
         hasher.combine(bytes: key)
-        return hasher.finalize()
+        value = hasher.finalize()
     }
+
+    // swift-format-ignore: NoLeadingUnderscores
+    func _rawHashValue(seed: Int) -> Int { value }
 }
 
 extension WriteBatch {

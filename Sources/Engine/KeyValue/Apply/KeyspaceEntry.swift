@@ -149,15 +149,14 @@ struct KeyspaceEntry {
         var cost = Work(rowsRead: 1, bytesWritten: CommandWriter.size(of: put.key) + put.value.count)
         var old: ValueHeader?
         var holds = put.condition.holds(for: nil)
-        let isRead = rows.peek(put.key) { stored in
+        let read: Void? = try? rows.peek(put.key) { stored in
             guard let stored else { return }
             let (header, start) = state.header(of: stored)
             (old, cost.bytesRead) = (header, stored.count)
             holds = put.condition.holds(for: UnsafeRawBufferPointer(rebasing: stored[start...]))
         }
-        guard isRead, old?.lease ?? 0 == 0, time.expiry <= old?.deadline ?? .max, !cost.exceeds(limits.request) else {
-            return nil
-        }
+        guard read != nil, old?.lease ?? 0 == 0, time.expiry <= old?.deadline ?? .max, !cost.exceeds(limits.request)
+        else { return nil }
         rows.add(rows: cost.rowsRead, bytes: cost.bytesRead)
         if holds {
             let deadline = put.milliseconds == nil ? nil : end

@@ -47,11 +47,13 @@ package struct KeyspaceState: Hashable, Sendable {
     }
 
     init(row: [UInt8]) throws(StorageError) {
-        guard let state = row.withUnsafeBytes(Self.decode) else { throw .damagedRow("the state of the keys") }
+        guard let state = row.withUnsafeBytes(Self.decode) else { throw Self.damage }
         self = state
     }
 
-    private static func decode(_ row: UnsafeRawBufferPointer) -> KeyspaceState? {
+    static var damage: StorageError { .damagedRow("the state of the keys") }
+
+    static func decode(_ row: UnsafeRawBufferPointer) -> KeyspaceState? {
         var reader = BufferReader(row)
         guard let marker = reader.read(UInt64.self), marker != 0, let flags = reader.read(UInt8.self),
             flags <= historyFlag | dueFlag, let base = reader.readVarint(), let revision = reader.readVarint(),

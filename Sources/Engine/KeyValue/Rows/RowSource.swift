@@ -7,6 +7,10 @@ protocol RowSource {
     /// The value of a row, or nil.
     func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]?
 
+    /// Lends the value of a row, if there is one. The bytes are valid until `body` returns.
+    /// - Parameter isCopied: whether `body` copies the value.
+    func withRow(_ key: [UInt8], isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void) throws(KeyspaceError)
+
     /// Visits the rows from `from` to `to` (excluded; nil for no end) in ascending order, until `body` returns false.
     /// The bytes are valid until `body` returns. It may read other rows.
     func forEachRow(
@@ -20,6 +24,10 @@ protocol RowSource {
 
 extension RowSource {
     var userKeyCount: Int? { nil }
+
+    func withRow(_ key: [UInt8], isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void) throws(KeyspaceError) {
+        try row(key)?.withUnsafeBytes(body)
+    }
 }
 
 /// The rows of a store as they were when this was made. It keeps memory and files alive, so drop it soon.

@@ -19,13 +19,10 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
 
     /// Reads the state from the rows; nil if the store keeps no revisions yet.
     init?(rows: Rows) throws(KeyspaceError) {
-        guard let row = try rows.row(KeyspaceRows.state) else { return nil }
-        let state: KeyspaceState
-        do throws(StorageError) {
-            state = try KeyspaceState(row: row)
-        } catch {
-            throw .storage(error)
-        }
+        var decoded: KeyspaceState??
+        try rows.withRow(KeyspaceRows.state, isCopied: false) { decoded = .some(KeyspaceState.decode($0)) }
+        guard let decoded else { return nil }
+        guard let state = decoded else { throw .storage(KeyspaceState.damage) }
         self.rows = rows
         self.state = state
     }
@@ -37,10 +34,27 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     // MARK: records
 
     func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
-        guard !key.starts(with: ReservedKeys.prefix) || KeyDatabase(ofRow: key) != .zero else { return nil }
-        let stored: [UInt8]?
-        if let revision { stored = try storedValue(of: key, at: revision) } else { stored = try rows.row(key) }
-        return stored?.withUnsafeBytes { state.record(key: key, stored: $0) }
+        guard Self.isRecord(key) else { return nil }
+        if let revision {
+            return try storedValue(of: key, at: revision)?.withUnsafeBytes { state.record(key: key, stored: $0) }
+        }
+        var record: KeyRecord?
+        try rows.withRow(key, isCopied: true) { record = state.record(key: key, stored: $0) }
+        return record
+    }
+
+    func metadata(of key: [UInt8]) throws(KeyspaceError) -> KeyMetadata? {
+        guard Self.isRecord(key) else { return nil }
+        var found: KeyMetadata?
+        try rows.withRow(key, isCopied: false) { stored in
+            let (header, start) = state.header(of: stored)
+            found = (header.record(key: key, value: []), stored.count - start)
+        }
+        return found
+    }
+
+    private static func isRecord(_ row: [UInt8]) -> Bool {
+        row.first != 0 || !row.starts(with: ReservedKeys.prefix) || KeyDatabase(ofRow: row) != .zero
     }
 
     func forEachRecord(

@@ -1,6 +1,9 @@
 // The interfaces through which a transaction reads and writes keys. One evaluation serves reads from a view of the
 // store and commands of the log.
 
+/// A record that may lack its value, and the size of that value.
+typealias KeyMetadata = (record: KeyRecord, valueBytes: Int)
+
 /// The users' keys at one moment, each under the name of its row; see ``KeyDatabase``. An interval lies in the
 /// database of its first bound. Records past their deadline are shown like any other.
 protocol KeyspaceReader {
@@ -13,6 +16,9 @@ protocol KeyspaceReader {
     /// The record of a key. `revision` is nil for the newest state, else within `oldestRevision...revision`.
     func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord?
 
+    /// The newest record of a key, for a reader that does not need the value.
+    func metadata(of key: [UInt8]) throws(KeyspaceError) -> KeyMetadata?
+
     /// Visits the records from `from` to `to` (excluded; nil for no end), ascending, until `body` returns false.
     func forEachRecord(
         from: [UInt8], to: [UInt8]?, at revision: UInt64?, withValues: Bool,
@@ -24,6 +30,12 @@ protocol KeyspaceReader {
 
     /// A revision that is at least that of the key's last deletion.
     func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64
+}
+
+extension KeyspaceReader {
+    func metadata(of key: [UInt8]) throws(KeyspaceError) -> KeyMetadata? {
+        try record(of: key, at: nil).map { ($0, $0.value.count) }
+    }
 }
 
 /// The keys as one command of the log sees and changes them. Reads of the newest state see its writes, which have the

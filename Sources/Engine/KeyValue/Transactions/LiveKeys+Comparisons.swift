@@ -8,7 +8,8 @@ extension LiveKeys {
         defer { select(former) }
         switch comparison.range {
         case .key(let key):
-            if let record = try record(of: key) { return comparison.holds(for: record) }
+            let found = try comparison.comparesValue ? record(of: key) : metadata(of: key)?.record
+            if let record = found { return comparison.holds(for: record) }
             guard case .lastChange = comparison.target else { return comparison.holdsForMissingKey }
             return comparison.holds(for: KeyRecord(key: key, modRevision: try lastDeletion(of: key)))
         case .span(let from, let to):

@@ -9,7 +9,10 @@ extension LiveKeys {
         let revision = try revision(of: query)
         switch query.range {
         case .key(let key):
-            guard let record = try record(of: key, at: revision) else { return RangePage() }
+            let needsValue = query.content == .records || revision != nil
+            guard let record = try needsValue ? record(of: key, at: revision) : metadata(of: key)?.record else {
+                return RangePage()
+            }
             let records = query.content != .count && query.admits(record) ? [query.shown(record)] : []
             return RangePage(records: records, count: query.content == .count || query.countsAll ? 1 : records.count)
         case .span(let from, let to):
@@ -36,6 +39,14 @@ extension LiveKeys {
             }
             return RangePage(records: builder.records, count: total, next: next)
         }
+    }
+
+    /// Answers a query for the length of one key's newest value; nil for any other query.
+    mutating func length(for query: RangeQuery) throws(KeyspaceError) -> Int? {
+        guard query.part == .length, case .key(let key) = query.range, query.content == .records, !query.needsHistory,
+            !query.hasFilters
+        else { return nil }
+        return try metadata(of: key)?.valueBytes ?? 0
     }
 
     /// Some key. It descends into random branches of the keys' common prefixes until few keys are left, so that the

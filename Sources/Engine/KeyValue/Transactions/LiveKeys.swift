@@ -58,6 +58,20 @@ struct LiveKeys<Keys: KeyspaceReader> {
         return record
     }
 
+    /// A command of the log reads the value too, because its cost decides what the replicas apply.
+    mutating func metadata(of key: [UInt8]) throws(KeyspaceError) -> KeyMetadata? {
+        guard writer == nil else { return try record(of: key).map { ($0, $0.value.count) } }
+        guard database != .zero || KeyDatabase(ofRow: key) == .zero,
+            var found = try stored.metadata(of: database.row(of: key))
+        else { return nil }
+        guard !found.record.isExpired(at: time.expiry) else {
+            try dispose(ofExpired: found.record)
+            return nil
+        }
+        found.record.key = key
+        return found
+    }
+
     /// See ``KeyspaceReader/lastDeletion(of:)``.
     func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 {
         try stored.lastDeletion(of: database.row(of: key))

@@ -116,6 +116,7 @@ private struct TransactionRun<Keys: KeyspaceReader> {
     private mutating func perform(_ step: TransactionStep) throws(KeyspaceError) -> StepResult {
         switch step {
         case .range(let query):
+            if let length = try keys.length(for: query) { return .number(Int64(length)) }
             let page = try keys.page(query, capacity: answerBytesLeft, isWhole: isWhole)
             if isWhole, query.isCutShort(page) { throw Self.answersTooMuch }
             return query.part?.result(for: page.records.first?.value ?? []) ?? .range(page)
