@@ -96,6 +96,11 @@ final class CountedRows: RowSource {
             return try body(key, value)
         }
     }
+
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8] {
+        visited += count
+        return try rows.start(ofLast: count, from: from, to: to)
+    }
 }
 
 private struct RowRandom: RandomNumberGenerator {

@@ -15,6 +15,10 @@ package protocol StoreView: Sendable {
         from: [UInt8], to: [UInt8]?, _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool
     ) throws(StorageError)
 
+    /// Returns a key from which at least `count` rows lie before `to`, or else `from`. An engine that keeps order
+    /// returns the last such key, at the cost of those rows.
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(StorageError) -> [UInt8]
+
     /// The number of keys outside ``ReservedKeys``, if the engine knows it without a walk.
     var unreservedKeyCount: Int? { get }
 }

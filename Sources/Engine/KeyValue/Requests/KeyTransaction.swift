@@ -133,7 +133,7 @@ package struct RangeQuery: Hashable, Sendable {
     package var revision: UInt64 = 0
     /// Whether the count covers the whole range, whatever the limit and the filters. It costs a walk of the range.
     package var countsAll: Bool = false
-    /// Any order but ascending keys reads the whole range.
+    /// Any order but that of keys reads the whole range. So do descending keys in a transaction that can write.
     package var sortTarget: SortTarget = .key
     package var isDescending: Bool = false
     package var modRevisions: ClosedRange<UInt64> = 0...UInt64.max

@@ -47,6 +47,11 @@ final class AbandonableRows: RowSource {
         }
     }
 
+    /// This walk can't be abandoned. The caller reads the same rows next, which can.
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8] {
+        isShort && count > Self.rowsPerCheck ? from : try rows.start(ofLast: count, from: from, to: to)
+    }
+
     private func countRow() throws(KeyspaceError) {
         count += 1
         guard bytesLeft < 0 || count.isMultiple(of: Self.rowsPerCheck) && (isShort || isAbandoned()) else { return }

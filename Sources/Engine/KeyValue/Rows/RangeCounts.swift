@@ -12,6 +12,13 @@ final class RangeCounts: Sendable {
         let to: [UInt8]?
         let revision: UInt64
         let keys: Int
+
+        /// Whether a range is what an ascending or a descending list has left of this one.
+        fileprivate func hasRest(from start: [UInt8], to end: [UInt8]?) -> Bool {
+            if end == to { return !start.lexicographicallyPrecedes(from) }
+            guard start == from, let end, from.lexicographicallyPrecedes(end) else { return false }
+            return to.map(end.lexicographicallyPrecedes) ?? true
+        }
     }
 
     /// The counts that are remembered. A new one replaces the oldest, whose keys must then be counted again.
@@ -29,18 +36,13 @@ final class RangeCounts: Sendable {
 
     init(following ring: ChangeRing? = nil) { self.ring = ring }
 
-    /// Returns a known count at `revision` whose range has the same end, and begins at `from` or shortly before it.
+    /// Returns a known count at `revision` whose range shares one bound with this one, and is little larger.
     /// - Parameter oldestRevision: history has been on since this revision.
     func nearest(to from: [UInt8], end to: [UInt8]?, at revision: UInt64, oldestRevision: UInt64) -> Count? {
         let known = counts.withLock { counts in
             counts.lazy
-                .filter {
-                    $0.revision >= oldestRevision && $0.revision <= revision && $0.to == to
-                        && !from.lexicographicallyPrecedes($0.from)
-                }
-                .max {
-                    $0.revision == $1.revision ? $0.from.lexicographicallyPrecedes($1.from) : $0.revision < $1.revision
-                }
+                .filter { $0.revision >= oldestRevision && $0.revision <= revision && $0.hasRest(from: from, to: to) }
+                .max { $0.revision == $1.revision ? $0.keys > $1.keys : $0.revision < $1.revision }
         }
         return known.flatMap { $0.revision == revision ? $0 : advanced($0, to: revision) }
     }
@@ -70,10 +72,11 @@ final class RangeCounts: Sendable {
         guard count.keys >= Self.keysMin else { return }
         counts.withLock { counts in
             // A list keeps its first page, which serves later lists, and its newest. So it pushes no other list out.
-            let own = counts.indices.filter { counts[$0].revision == count.revision && counts[$0].to == count.to }
-            let earlier = own.filter { counts[$0].from.lexicographicallyPrecedes(count.from) }
-                .sorted { counts[$0].from.lexicographicallyPrecedes(counts[$1].from) }
-            if let place = own.first(where: { counts[$0].from == count.from }) ?? earlier.dropFirst().last {
+            let earlier = counts.indices
+                .filter { counts[$0].revision == count.revision && counts[$0].hasRest(from: count.from, to: count.to) }
+                .sorted { counts[$0].keys > counts[$1].keys }
+            let same = earlier.first { counts[$0].from == count.from && counts[$0].to == count.to }
+            if let place = same ?? earlier.dropFirst().last {
                 counts.remove(at: place)
             }
             if counts.count == Self.countsMax { counts.removeFirst() }

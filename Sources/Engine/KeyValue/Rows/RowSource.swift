@@ -18,12 +18,17 @@ protocol RowSource {
         _ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) throws(KeyspaceError) -> Bool
     ) throws(KeyspaceError)
 
+    /// See ``StoreView/start(ofLast:from:to:)``. `from` is always a valid answer.
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8]
+
     /// The number of the users' keys, if it is known without a walk.
     var userKeyCount: Int? { get }
 }
 
 extension RowSource {
     var userKeyCount: Int? { nil }
+
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8] { from }
 
     func withRow(_ key: [UInt8], isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void) throws(KeyspaceError) {
         try row(key)?.withUnsafeBytes(body)
@@ -66,6 +71,14 @@ struct StoreRows: RowSource, Sendable {
             throw .storage(error)
         }
         if let failure { throw failure }
+    }
+
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8] {
+        do throws(StorageError) {
+            return try view.start(ofLast: count, from: from, to: to)
+        } catch {
+            throw .storage(error)
+        }
     }
 }
 

@@ -66,10 +66,18 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
         }
     }
 
+    /// Only for database 0. Few keys lie before the reserved rows, so it looks only behind those.
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8] {
+        let first = from.lexicographicallyPrecedes(ReservedKeys.end) ? ReservedKeys.end : from
+        guard to.map(first.lexicographicallyPrecedes) ?? true else { return from }
+        let start = try rows.start(ofLast: count, from: first, to: to)
+        return start == first ? from : start
+    }
+
     func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
         guard limit > 0 else { return 0 }
         if from.isEmpty, to == nil, revision == nil, let known = rows.userKeyCount { return min(known, limit) }
-        guard let counts, hasHistory, KeyDatabase(ofRow: from) == .zero else {
+        guard let counts, hasHistory, KeyDatabase(ofRow: from) == .zero, KeyDatabase(ofRow: to ?? []) == .zero else {
             return try walkedCount(from: from, to: to, at: revision, limit: limit)
         }
         var keys = limit
@@ -79,7 +87,8 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
             let end = to.flatMap { $0.lexicographicallyPrecedes(from) ? $0 : nil } ?? from
             // If more keys lie behind than ahead, a walk of the rest is shorter.
             let half = min(earlier.keys / 2, limit)
-            let passed = try walkedCount(from: earlier.from, to: end, at: revision, limit: half)
+            let gap: (from: [UInt8], to: [UInt8]?) = earlier.to == to ? (earlier.from, end) : (to ?? from, earlier.to)
+            let passed = try walkedCount(from: gap.from, to: gap.to, at: revision, limit: half)
             if passed < half { keys = earlier.keys - passed }
         }
         if keys >= limit { keys = try walkedCount(from: from, to: to, at: revision, limit: limit) }

@@ -25,6 +25,9 @@ protocol KeyspaceReader {
         _ body: (KeyRecord) throws(KeyspaceError) -> Bool
     ) throws(KeyspaceError)
 
+    /// Returns a key from which at least `count` of the newest records lie before `to`, or else `from`.
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8]
+
     /// Counts the records of an interval, up to `limit`, without copying them.
     func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int
 
@@ -33,6 +36,8 @@ protocol KeyspaceReader {
 }
 
 extension KeyspaceReader {
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8] { from }
+
     func metadata(of key: [UInt8]) throws(KeyspaceError) -> KeyMetadata? {
         try record(of: key, at: nil).map { ($0, $0.value.count) }
     }

@@ -28,8 +28,7 @@ extension LiveKeys {
                     !query.admits($0) || builder.add($0)
                 }
             } else {
-                let records = try sorted(query, from: from, to: to, at: revision, isWhole: isWhole)
-                next = records.first { !builder.add($0) }?.key
+                next = try fillSorted(&builder, query, from: from, to: to, at: revision, isWhole: isWhole)
             }
             var total = builder.records.count
             if query.countsAll, !isAscending || query.hasFilters {
@@ -100,6 +99,35 @@ extension LiveKeys {
         }
         return query.revision
     }
+
+    /// Fills a page in any order but that of ascending keys, and returns the key of the first record left out.
+    ///
+    /// A read in descending order of keys sorts only the end of its span, and doubles that until the page is full. A
+    /// command of the log reads the whole span, because its cost decides what the replicas apply.
+    private mutating func fillSorted(
+        _ builder: inout PageBuilder, _ query: RangeQuery, from: [UInt8], to: [UInt8]?, at revision: UInt64?,
+        isWhole: Bool
+    ) throws(KeyspaceError) -> [UInt8]? {
+        let isNarrowed = query.sortTarget == .key && writer == nil && database == .zero
+        var keys = min(query.limit == 0 ? .max : query.limit, Self.firstKeysMax) + 1
+        while true {
+            let start = isNarrowed ? try stored.start(ofLast: keys, from: from, to: to) : from
+            var page = builder
+            let untouched = self
+            let records = try sorted(query, from: start, to: to, at: revision, isWhole: isWhole)
+            let next = records.first { !page.add($0) }?.key
+            if next != nil || start == from {
+                builder = page
+                return next
+            }
+            // Only the last attempt counts against the limits.
+            self = untouched
+            keys *= 2
+        }
+    }
+
+    /// The most keys with which a descending page is first tried. The size of a page may end it sooner than its limit.
+    private static var firstKeysMax: Int { 1024 }
 
     /// The first records of a span in the query's order: those of one page, and at least one more if there are more.
     private mutating func sorted(

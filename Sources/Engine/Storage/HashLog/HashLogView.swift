@@ -58,6 +58,8 @@ final class HashLogView: StoreView {
         }
     }
 
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) -> [UInt8] { from }
+
     /// Visits those of the keys that the view has. Returns false if the walk is over.
     private func visit(
         _ keys: ArraySlice<[UInt8]>, before end: [UInt8]?,

@@ -30,4 +30,11 @@ struct LSMView: StoreView {
         }
         while rows.isValid, body(rows.key, rows.value) { try rows.next() }
     }
+
+    func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(StorageError) -> [UInt8] {
+        var rows = StoreIterator(files, sequence: sequence, options: IteratorOptions(lower: from, upper: to))
+        try rows.seekToLast()
+        for _ in 1..<max(1, count) where rows.isValid { try rows.previous() }
+        return rows.isValid ? Array(rows.key) : from
+    }
 }
