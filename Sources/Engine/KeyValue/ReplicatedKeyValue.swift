@@ -155,16 +155,22 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         guard let store = readable else { return completion(keys.map { _ in .failure(Self.outOfService) }) }
         let isAccepted = blocking.offer { [self] in
             var results: [Result<[UInt8]?, RequestError>] = []
-            var (expired, bytes) = (0, 0)
+            var (expired, later, bytes): (Int, [[UInt8]], Int) = (0, [], 0)
             store.prefetch(keys)
             // The keys are read in their order. Those past their deadline are read later, so no other may follow them.
-            for key in keys where results.isEmpty && expired == 0 || bytes < bytesMax {
-                let result = value(of: key, in: store, counting: &bytes)
-                guard result == nil ? results.isEmpty : expired == 0 else { break }
-                if let result { results.append(result) } else { expired += 1 }
+            for (place, key) in keys.enumerated() where place == 0 || bytes < bytesMax {
+                if let result = value(of: key, in: store, counting: &bytes) {
+                    if expired == 0 { results.append(result) }
+                } else if !results.isEmpty {
+                    break
+                } else if place == expired {
+                    expired += 1
+                } else {
+                    later.append(key)
+                }
             }
             if expired > 0 {
-                readThroughLog(Array(keys[..<expired]), completion: completion)
+                readThroughLog(Array(keys[..<expired]), deleting: later, completion: completion)
             } else {
                 completion(results)
             }
@@ -174,11 +180,14 @@ extension ReplicatedKeyValue: KeyValueBatchService {
 
     /// Reads keys that seem to be past their deadline. The leader's clock decides, and the entry deletes them, so that
     /// no later read finds them.
+    /// - Parameter later: further such keys, which the caller will read next. They share the entry, and get no result.
     private func readThroughLog(
-        _ keys: [[UInt8]], completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
+        _ keys: [[UInt8]], deleting later: [[UInt8]],
+        completion: @escaping @Sendable ([Result<[UInt8]?, RequestError>]) -> Void
     ) {
-        propose(reads: keys.map { .transaction(KeyTransaction(then: [.range(RangeQuery(.key($0)))])) }) { answers in
-            completion(answers.map { $0.flatMap(\.onlyValue) })
+        let queries = keys.map { RangeQuery(.key($0)) } + later.map { RangeQuery(.key($0), content: .count) }
+        propose(reads: queries.map { .transaction(KeyTransaction(then: [.range($0)])) }) { answers in
+            completion(answers.prefix(keys.count).map { $0.flatMap(\.onlyValue) })
         }
     }
 
