@@ -309,7 +309,7 @@ enum CommandList {
         return commands.count == count ? (stamp, commands) : nil
     }
 
-    /// The commands of a list that a ``Builder`` has made, without their lengths.
+    /// The commands of a list of the second form that a ``Builder`` has made, without their lengths.
     static func split(_ payload: [UInt8]) -> [ArraySlice<UInt8>] {
         var reader = ByteReader(payload[Tag.second.headerBytes...])
         var commands: [ArraySlice<UInt8>] = []
@@ -418,17 +418,18 @@ enum CommandList {
 }
 
 extension CommandList {
-    /// Encodes a list of the second form, command by command.
+    /// Encodes a list, command by command. The first command decides its form.
     struct Builder {
         /// Empty until the first command.
         private(set) var payload: [UInt8] = []
         private(set) var count: Int = 0
-        private(set) var requiredLevel: UInt32 = FeatureLevel.oldest
+        private(set) var requiredLevel: UInt32 = 0
 
         var byteCount: Int { payload.count }
 
         mutating func append(_ command: KeyValueCommand) {
-            countCommand(ofLevel: command.requiredLevel)
+            assert(!command.needsSecondForm || count == 0 || usesKeyspace(payload), "a list has one form")
+            countCommand(ofLevel: command.requiredLevel, in: command.needsSecondForm ? .second : .first)
             CommandList.append(command, to: &payload)
         }
 
@@ -456,8 +457,8 @@ extension CommandList {
         /// Returns the list, and starts a new one.
         mutating func drain() -> Builder { exchange(&self, with: Builder()) }
 
-        private mutating func countCommand(ofLevel level: UInt32) {
-            if count == 0 { payload = header(.second, count: 0, reserving: 1024) }
+        private mutating func countCommand(ofLevel level: UInt32, in tag: Tag = .second) {
+            if count == 0 { payload = header(tag, count: 0, reserving: tag == .first ? 256 : 1024) }
             count += 1
             requiredLevel = max(requiredLevel, level)
             payload.store(littleEndian: UInt32(count), at: countPosition)

@@ -1,7 +1,7 @@
 // Encodes writes for the log. Each proposal has a fixed cost, so consecutive writes of the same kind share one; such a
 // sequence is called a run. Plain puts form a write batch, and so do plain deletes, and puts with the same time to
-// live. Transactions and conditional puts form a command list. An invalid write is refused here, before it joins a run,
-// so that it can't fail the writes of other clients.
+// live. All other writes form command lists. An invalid write is refused here, before it joins a run, so that it
+// can't fail the writes of other clients.
 package import Cluster
 import Storage
 
@@ -9,7 +9,7 @@ import Storage
 package enum RunAnswer: Sendable {
     /// The result of the first write. Plain writes get consecutive revisions, so write `i` has this number plus `i`.
     case first(UInt64)
-    /// One answer for each command of the run: requests, and writes in a chain.
+    /// One answer for each command of a list.
     case each([CommandAnswer])
 }
 
@@ -33,7 +33,7 @@ extension CommandAnswer {
     }
 }
 
-/// The payload of one proposal: plain writes of one kind, requests, or a single other command.
+/// The payload of one proposal: plain writes of one kind, or a list of commands.
 package struct WriteRun: Sendable {
     package let payload: [UInt8]
     package let count: Int
@@ -59,15 +59,19 @@ package struct WriteRun: Sendable {
     /// Creates a run whose commands are answered one by one.
     init(_ list: CommandList.Builder, of commands: CommandTraits = CommandTraits(addsData: true)) {
         (payload, count, requiredLevel) = (list.payload, list.count, list.requiredLevel)
-        self.commands = commands
+        // A single number needs no list of answers.
+        self.commands = commands.isDeferrable || list.count > 1 ? commands : nil
     }
 
     /// Whether the answer is ``RunAnswer/each(_:)``.
     package var isAnsweredEach: Bool { commands != nil }
 
-    /// Copies the writes of a run that ``isAnsweredEach``, for proposing again those that an entry has deferred.
+    /// Whether an entry may defer its writes.
+    package var isDeferrable: Bool { commands?.isDeferrable == true }
+
+    /// Copies the writes of a run that ``isDeferrable``, for proposing again those that an entry has deferred.
     package var writes: [EncodedWrite] {
-        guard let commands else { return [] }
+        guard let commands, commands.isDeferrable else { return [] }
         return CommandList.split(payload).map {
             EncodedWrite(bytes: Array($0), requiredLevel: requiredLevel, traits: commands)
         }
@@ -79,6 +83,8 @@ struct CommandTraits: Equatable {
     let addsData: Bool
     /// The command needs a proposal of its own.
     var isReserving: Bool = false
+    /// False for a command outside a chain that is answered by a number. It needs no list of the second form.
+    var isDeferrable: Bool = true
 }
 
 /// A write as its run has proposed it. It can join another run without being decoded.
@@ -159,11 +165,8 @@ package struct KeyValueWrites {
         }
         var command = try KeyValueCommand(operation)
         command.chain = chain
-        guard command.needsSecondForm else {
-            endRun()
-            return runs.append(WriteRun(command))
-        }
-        let traits = CommandTraits(addsData: command.grows, isReserving: command.isReserving)
+        let traits = CommandTraits(
+            addsData: command.grows, isReserving: command.isReserving, isDeferrable: command.needsSecondForm)
         addCommand(traits, bytes: operation.byteCount) { $0.append(command) }
     }
 

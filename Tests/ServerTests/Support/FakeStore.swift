@@ -117,18 +117,21 @@ final class FakeStore: PlainKeysOnly {
     func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {
         for (place, run) in runs.enumerated() {
             submit(run.count, on: writes, after: writeMilliseconds) {
-                let first = self.state.withLock { state in
-                    Result { () throws(RequestError) in try Self.apply(run, &state) }
-                }
-                completion(place, first.map(RunAnswer.first))
+                completion(place, self.state.withLock { Self.apply(run, &$0) })
             }
         }
     }
 
-    private static func apply(_ run: WriteRun, _ state: inout State) throws(RequestError) -> UInt64 {
-        let command =
-            CommandList.decode(run.payload[...])?.commands.first
-            ?? KeyValueCommand(action: .write((try? WriteBatch(validating: run.payload)) ?? WriteBatch()))
+    private static func apply(_ run: WriteRun, _ state: inout State) -> Result<RunAnswer, RequestError> {
+        let commands =
+            CommandList.decode(run.payload[...])?.commands
+            ?? [KeyValueCommand(action: .write((try? WriteBatch(validating: run.payload)) ?? WriteBatch()))]
+        let results = commands.map { command in Result { () throws(RequestError) in try apply(command, &state) } }
+        guard run.isAnsweredEach else { return results[0].map(RunAnswer.first) }
+        return .success(.each(results.map { CommandAnswer(result: $0) }))
+    }
+
+    private static func apply(_ command: KeyValueCommand, _ state: inout State) throws(RequestError) -> UInt64 {
         if let session = command.session { state.sequences.append(session) }
         func check(_ keys: [[UInt8]]) throws(RequestError) {
             if let error = keys.compactMap({ state.faults[$0] }).first { throw error }

@@ -23,7 +23,7 @@ final class WritePass: @unchecked Sendable {
     struct Run {
         /// Their places in ``WritePass/batch``.
         let requests: Range<Int>
-        /// The place of the first in ``WritePass/deferrable``; nil unless they are answered one by one.
+        /// The place of the first in ``WritePass/deferrable``; nil unless an entry may defer them.
         let firstDeferrable: Int?
     }
 
@@ -56,10 +56,10 @@ final class WritePass: @unchecked Sendable {
         self.firstNumber = firstNumber
         var (start, deferrableCount) = (0, 0)
         for place in proposed.indices {
-            let (count, isAnsweredEach) = (proposed[place].count, proposed[place].isAnsweredEach)
-            runs.append(Run(requests: start..<start + count, firstDeferrable: isAnsweredEach ? deferrableCount : nil))
+            let (count, isDeferrable) = (proposed[place].count, proposed[place].isDeferrable)
+            runs.append(Run(requests: start..<start + count, firstDeferrable: isDeferrable ? deferrableCount : nil))
             start += count
-            if isAnsweredEach { deferrableCount += count }
+            if isDeferrable { deferrableCount += count }
         }
         assert((start, deferrableCount) == (batch.count, deferrable.count), "answers find requests by their places")
         if deferrableCount > 0 { self.proposed = proposed }
