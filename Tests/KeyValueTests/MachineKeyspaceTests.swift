@@ -80,7 +80,7 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
         try KeyValueMachine.check(replica.store)
     }
 
-    @Test func onlyBlindWritesStayOnTheHostsThread() throws {
+    @Test func onlyWritesThatNeedNoDiskStayOnTheHostsThread() throws {
         let replica = try KeyspaceReplica()
         try replica.apply(.maintenance(.tick))
         let (puts, deletes) = (
@@ -94,13 +94,36 @@ private let bothEngines: [StorageEngineKind] = [.lsm, .hashlog]
             puts.bytes, list(.write(puts)), list(.expiringWrite(puts, milliseconds: 1)), list(.maintenance(.tick)),
             list(request(put(1, expiry: .after(milliseconds: 5)))),
         ]
-        let reading = [
-            deletes.bytes, list(.write(deletes)), list(request(put(1, lease: 1))), list(.maintenance(.expire([]))),
+        let named = [
+            list(.write(try WriteBatch(writing: [([3], nil)]))), list(.increment(key: [3], by: 1)),
+            list(request(.append(key: [3], suffix: [2]))),
         ]
-        #expect(blind.allSatisfy(staysOnHost))
-        #expect(!reading.contains(where: staysOnHost))
+        let increments = (0...KeyValueMachine.readingCommandsMax).map { _ in
+            KeyValueCommand(action: .increment(key: [1], by: 1))
+        }
+        let long = [
+            deletes.bytes, list(request(put(1, lease: 1))), list(.maintenance(.expire([]))),
+            list(request(.range(RangeQuery(.span(from: [1], to: nil))))), replica.payload(increments),
+            list(request(.overwrite(key: [1], offset: 1 << 20, bytes: [1]))),
+            list(request(.append(key: [2], suffix: [2]))),
+        ]
+        // The large value ends a table's first block, which opening the store reads.
+        try replica.run([put(1), put(2, bytes: 300 << 10), put(3)])
+        #expect((blind + named).allSatisfy(staysOnHost))
+        #expect(!long.contains(where: staysOnHost))
+        try replica.restart(flush: true)
+        try replica.run([put(4)])
+        #expect(blind.allSatisfy(staysOnHost) && !named.contains(where: staysOnHost), "the key is in a table")
         try replica.perform(.setHistory(isOn: true))
-        #expect(!blind.contains(where: staysOnHost))
+        #expect(!(blind + named).contains(where: staysOnHost))
+    }
+
+    @Test func smallEditsOfALargeValueShareTheBytesOfOneTurn() throws {
+        let replica = try KeyspaceReplica()
+        try replica.run([put(1, bytes: 100 << 10)])
+        let edit = replica.payload([KeyValueCommand(action: request(.append(key: [1], suffix: [2])))])
+        let stays = [0, 100, 200, 0].map { replica.machine.appliesInMemory(replica.entry(edit, at: 99), after: $0) }
+        #expect(stays == [true, true, false, true])
     }
 
     @Test func aSnapshotBringsTheMarkerAtOnceAndTheRestWithoutAnEntry() throws {

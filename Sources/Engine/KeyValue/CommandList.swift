@@ -317,6 +317,12 @@ enum CommandList {
         return commands
     }
 
+    /// The number of commands that a list's header gives; 0 if it is malformed.
+    static func count(in payload: ArraySlice<UInt8>) -> UInt32 {
+        var reader = ByteReader(payload)
+        return readHeader(&reader)?.count ?? 0
+    }
+
     /// Whether applying a list reads the store, while history is off. Malformed lists do nothing.
     /// - Parameter deletesRead: whether a plain delete must find out if its key exists.
     static func readsStore(_ payload: ArraySlice<UInt8>, deletesRead: Bool) -> Bool {

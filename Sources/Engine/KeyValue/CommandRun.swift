@@ -1,6 +1,6 @@
 // Executes the commands of one entry and detects repeated session writes. All changes, sessions included, go into one
-// write batch, so the entry is applied atomically. Entries with commands that read the store are applied by a worker,
-// not on the host's thread.
+// write batch, so the entry is applied atomically. Entries with commands that may read the disk are applied by a
+// worker, not on the host's thread.
 import Base
 import Cluster
 import Storage

@@ -30,6 +30,9 @@ package final class KeyValueMachine: StateMachine {
     /// Buffers for the writes of the entry and of the command being applied. They are reused to avoid allocations.
     let rows: EntryRows
     let writer: CommandWriter
+    private var forecast: ReadForecast = ReadForecast()
+    /// The entry that was decoded for the forecast, until it is applied.
+    private var decoded: (index: UInt64, stamp: CommandList.Stamp, commands: [KeyValueCommand])?
     /// The last entry that `state` reflects. If the store's own index differs, a snapshot has replaced the store.
     private var applied: UInt64
     private var owedNanoseconds: UInt64 = 0
@@ -196,17 +199,26 @@ package final class KeyValueMachine: StateMachine {
 
     /// The most bytes that the host's thread applies in one turn.
     static let bytesPerTurn = 64 * 1024
+    /// The most commands of an entry that the host's thread applies if they read. They take less than a millisecond.
+    static let readingCommandsMax: UInt32 = 256
 
     /// Whether the host's thread may apply the entry: it must fit the turn's byte budget and need no disk access.
     package func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
         let store = store.current
+        if bytes == 0 { forecast.beginTurn() }
         guard store.appliesInMemory, bytes + entry.payload.count <= Self.bytesPerTurn else { return false }
         guard store.applied.index == applied, state?.hasHistory != true else { return false }
         guard CommandList.isList(entry.payload) else {
             return state == nil || WriteBatch.hasOnlyPuts(encoded: entry.payload)
         }
         let keepsRevisions = state != nil || CommandList.usesKeyspace(entry.payload)
-        return !mustReadSessions && !CommandList.readsStore(entry.payload, deletesRead: keepsRevisions)
+        guard !mustReadSessions else { return false }
+        guard CommandList.readsStore(entry.payload, deletesRead: keepsRevisions) else { return true }
+        guard CommandList.count(in: entry.payload) <= Self.readingCommandsMax,
+            let (stamp, commands) = CommandList.decode(entry.payload)
+        else { return false }
+        decoded = (entry.index, stamp, commands)
+        return forecast.isInMemory(commands, of: store)
     }
 
     /// Applies an entry atomically and returns its first revision. An unreadable entry is reported and skipped.
@@ -277,7 +289,7 @@ package final class KeyValueMachine: StateMachine {
 
     /// Returns the first revision; nil if the list is unreadable.
     private func applyList(_ entry: CommittedEntry, at position: LogPosition) throws(StorageError) -> UInt64? {
-        guard let (stamp, commands) = CommandList.decode(entry.payload) else { return nil }
+        guard let (stamp, commands) = decode(entry) else { return nil }
         if mustReadSessions {
             sessions = try SessionTable(limits: sessions.limits, store: store)
             chains = try ChainTable(store: store)
@@ -307,6 +319,14 @@ package final class KeyValueMachine: StateMachine {
         }
         try commit(&keys, at: position)
         return before.revision + 1
+    }
+
+    /// Returns an entry's list, whose keys are prefetched; nil if it is unreadable.
+    private func decode(_ entry: CommittedEntry) -> (CommandList.Stamp, [KeyValueCommand])? {
+        if let known = decoded.take(), known.index == entry.index { return (known.stamp, known.commands) }
+        guard let (stamp, commands) = CommandList.decode(entry.payload) else { return nil }
+        if commands.count > Self.readingCommandsMax { _ = forecast.isInMemory(commands, of: store.current) }
+        return (stamp, commands)
     }
 
     private func begin(_ entry: CommittedEntry, from state: KeyspaceState, stamp: CommandList.Stamp) -> KeyspaceEntry {

@@ -144,19 +144,19 @@ extension SteppedRedis {
         ("redis.call('TYPE', 'other').ok", "other", "string"),
     ])
     func aScriptDoesNotConflictWithWhatItHasNotRead(read: String, written: String, result: String) throws {
-        func steps(of read: String) throws -> Int {
+        func proposals(of read: String) throws -> Int {
             let redis = try SteppedRedis()
             try redis.ask("MSET a:page 1 other 1 result 0")
+            let before = redis.store.proposals
             try redis.send(SteppedRedis.encode(["EVAL", "redis.call('SET', 'result', \(read))", "0"]), on: 0)
-            var steps = 0
             _ = try redis.receive(on: 0) {
-                steps += 1
                 redis.node.keys.write(.increment(key: Array(written.utf8), by: 1), session: nil) { _ in }
             }
             if !read.contains("GET") { #expect(try redis.ask("GET result") == result) }
-            return steps
+            return redis.store.proposals - before
         }
-        #expect(try 2 * steps(of: read) < steps(of: "redis.call('GET', '\(written)')"))
+        #expect(try proposals(of: read) == 1)
+        #expect(try proposals(of: "redis.call('GET', '\(written)')") > ScriptLimits.conflictsBeforeReservation)
     }
 
     @Test(arguments: ["SET b:page 1", "DEL a:page", "RENAME a:page b:page"])

@@ -1,5 +1,5 @@
 // A real store that can lose the answers to writes, as a node does whose leader dies after it has committed them.
-// It also counts the reads that it serves together.
+// It also counts its proposals, and the reads that it serves together.
 import Cluster
 import KeyValue
 import Synchronization
@@ -9,7 +9,9 @@ final class ForgetfulStore: KeyValueBatchService {
     private let losses = Mutex<[Bool]>([])
     private let loss = Mutex<RequestError>(.unknown("the leader was lost before it answered"))
     private let served = Atomic(0)
+    private let proposed = Atomic(0)
 
+    var proposals: Int { proposed.load(ordering: .relaxed) }
     var readsServedAtOnce: Int { served.load(ordering: .relaxed) }
 
     /// What takes the place of a lost answer.
@@ -24,6 +26,7 @@ final class ForgetfulStore: KeyValueBatchService {
     func loseAnswers(_ pattern: Bool...) { losses.withLock { $0 = pattern } }
 
     func propose(_ runs: [WriteRun], completion: @escaping @Sendable (Int, Result<RunAnswer, RequestError>) -> Void) {
+        proposed.add(runs.count, ordering: .relaxed)
         real.propose(runs) { [self] run, result in
             let isLost = losses.withLock { $0.isEmpty ? false : $0.removeFirst() }
             completion(run, isLost ? .failure(failure) : result)

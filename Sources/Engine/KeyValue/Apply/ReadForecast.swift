@@ -1,0 +1,111 @@
+// Tells before an entry is applied whether its commands will find all that they read in memory. The host's thread then
+// applies it, which saves two wake-ups (decision 12). Looking the keys up together also prefetches them. It must answer
+// no for a command that may walk rows or compute for long.
+import Storage
+
+/// The keys that one entry reads. It is reused, so that it allocates nothing.
+struct ReadForecast {
+    /// The most keys that are looked up. More would push the first ones out of the processor's caches.
+    private static let keysMax: Int = 4096
+    /// The most bytes that the commands of one turn may copy from the values that they read.
+    private static let bytesMax: Int = 256 << 10
+
+    /// The keys, back to back.
+    private var keys: [UInt8] = []
+    private var ends: [Int] = []
+    /// The entry's own writes can make a value as large as the largest put, plus all edits.
+    private var putBytesMax: Int = 0
+    private var editBytes: Int = 0
+    private var turnBytesLeft: Int = ReadForecast.bytesMax
+
+    mutating func beginTurn() { turnBytesLeft = Self.bytesMax }
+
+    /// The store must keep no history. Another thread may evict a cached block before the entry is applied; the host
+    /// then reads that one block.
+    mutating func isInMemory(_ commands: [KeyValueCommand], of store: any StorageEngine) -> Bool {
+        keys.removeAll(keepingCapacity: keys.count <= Self.bytesMax)
+        ends.removeAll(keepingCapacity: true)
+        (putBytesMax, editBytes) = (0, 0)
+        for place in commands.indices where !note(commands[place]) { return false }
+        var bytesLeft = turnBytesLeft - ends.count * (putBytesMax + editBytes)
+        // Unsafe: the pointers are used only during the lookup, and each is written before it is read.
+        let found = keys.withUnsafeBytes { [ends] keys in
+            withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: ends.count) { pointers in
+                for place in ends.indices {
+                    let key = UnsafeRawBufferPointer(rebasing: keys[(place == 0 ? 0 : ends[place - 1])..<ends[place]])
+                    pointers.initializeElement(at: place, to: key)
+                }
+                return store.withValuesInMemory(of: UnsafeBufferPointer(pointers)) { value in
+                    bytesLeft -= value?.count ?? 0
+                    return true
+                }
+            }
+        }
+        turnBytesLeft = max(0, bytesLeft)
+        return found == ends.count && bytesLeft >= 0
+    }
+
+    // Each of these returns false if it can't tell what will be read.
+
+    private mutating func note(_ command: KeyValueCommand) -> Bool {
+        switch command.action {
+        case .increment(let key, _): note(key: key)
+        case .deleteCounting(let keys): keys.allSatisfy { note(key: $0) }
+        case .write(let batch), .expiringWrite(let batch, _): note(batch)
+        case .conditionalPut(let put): put.withPut { note(key: $0.key) && note(putOf: $0.value.count) } == true
+        // The answer to a repeated request is in a row.
+        case .request(.transaction(let transaction)): command.session == nil && note(transaction)
+        case .openSession, .openOwnedSession, .closeSession: true
+        case .request, .maintenance: false
+        }
+    }
+
+    private mutating func note(_ batch: WriteBatch) -> Bool {
+        var isKnown = true
+        batch.lend { batch in
+            batch.forEachOperation { kind, key, value in
+                isKnown = isKnown && (kind == .put ? note(putOf: value.count) : note(key: key))
+            }
+        }
+        return isKnown
+    }
+
+    private mutating func note(_ transaction: KeyTransaction) -> Bool {
+        for comparison in transaction.comparisons {
+            guard case .key(let key) = comparison.range, comparison.database == .zero, note(key: key) else {
+                return false
+            }
+            if case .lastChange = comparison.target { return false }
+        }
+        return transaction.success.allSatisfy { note($0) } && transaction.failure.allSatisfy { note($0) }
+    }
+
+    private mutating func note(_ step: TransactionStep) -> Bool {
+        switch step {
+        case .put(let put):
+            return put.lease ?? 0 == 0 && note(putOf: put.value?.count ?? 0) && (put.isBlind || note(key: put.key))
+        case .range(let query):
+            guard case .key(let key) = query.range else { return false }
+            return note(key: key)
+        case .delete(.key(let key), _, _), .increment(let key, _), .expire(let key, _, _): return note(key: key)
+        case .append(let key, let suffix):
+            editBytes += suffix.count
+            return note(key: key)
+        case .overwrite(let key, let offset, let bytes):
+            return offset <= Self.bytesMax && note(putOf: offset + bytes.count) && note(key: key)
+        case .transaction(let nested): return note(nested)
+        default: return false
+        }
+    }
+
+    private mutating func note(putOf bytes: Int) -> Bool {
+        putBytesMax = max(putBytesMax, bytes)
+        return true
+    }
+
+    private mutating func note(key: some Collection<UInt8>) -> Bool {
+        keys.append(contentsOf: key)
+        ends.append(keys.count)
+        return ends.count <= Self.keysMax
+    }
+}
