@@ -244,7 +244,6 @@ struct KeyDigest: Hashable {
         value = hasher.finalize()
     }
 
-    // swift-format-ignore: NoLeadingUnderscores
     func _rawHashValue(seed: Int) -> Int { value }
 }
 
