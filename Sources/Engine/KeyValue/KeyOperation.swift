@@ -120,3 +120,14 @@ package struct BorrowedPut {
         return BorrowedPut(key: key, value: empty, condition: .value(empty))
     }
 }
+
+/// A live key's value. Unsafe: its bytes belong to the store, and are valid only during the call that gets it.
+package struct BorrowedValue {
+    package let bytes: UnsafeRawBufferPointer
+    /// The key's deadline, and the time by which it was judged, in Unix milliseconds.
+    package let expiry: (deadline: Int64, now: Int64)?
+
+    package init(_ bytes: UnsafeRawBufferPointer, expiry: (deadline: Int64, now: Int64)? = nil) {
+        (self.bytes, self.expiry) = (bytes, expiry)
+    }
+}

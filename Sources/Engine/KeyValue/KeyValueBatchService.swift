@@ -31,11 +31,11 @@ package protocol KeyValueBatchService: AnyObject, Sendable {
     /// Whether linearizable reads need no confirmation now, as on a group's only member.
     var readsAtOnce: Bool { get }
 
-    /// Serves linearizable reads from memory, in their order. It stops at the first that needs more than that, or whose
-    /// value `body` does not take. The bytes of a value are valid until `body` returns.
+    /// Serves linearizable reads from memory, in their order and from one moment of the store. It stops at the first
+    /// that needs more than that, or whose value `body` does not take.
     /// - Returns: the number of reads that were served.
     func withValuesAtOnce(
-        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (BorrowedValue?) -> Bool
     ) -> Int
 
     /// Serves confirmed reads on a thread that may block. It stops early, but not before the first key, once the values

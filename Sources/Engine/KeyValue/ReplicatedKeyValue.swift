@@ -120,15 +120,15 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         var isLive = true
         let isKnown = readable?.withValueInMemory(of: key) { stored in
             guard let stored else { return body(nil) }
-            guard let start = valueStart(in: stored) else { return isLive = false }
+            guard let value = liveValue(in: stored)?.bytes else { return isLive = false }
             #if KEYSPACE_MUTANTS
             if KeyspaceMutant.isOn(.staleRead),
-                let earlier = KeyspaceMutant.earlierValue(of: Array(key), now: Array(stored[start...]))
+                let earlier = KeyspaceMutant.earlierValue(of: Array(key), now: Array(value))
             {
                 return earlier.withUnsafeBytes { body($0) }
             }
             #endif
-            body(UnsafeRawBufferPointer(rebasing: stored[start...]))
+            body(value)
         }
         return isKnown == true && isLive
     }
@@ -136,14 +136,14 @@ extension ReplicatedKeyValue: KeyValueBatchService {
     package var readsAtOnce: Bool { inbox.holdsKeysAlone.load(ordering: .sequentiallyConsistent) }
 
     package func withValuesAtOnce(
-        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (BorrowedValue?) -> Bool
     ) -> Int {
         guard readsAtOnce, let store = readable else { return 0 }
         let valid = keys.prefix { KeyValueLimits.check(key: $0, valueBytes: 0) == nil }
         let count = store.withValuesInMemory(of: UnsafeBufferPointer(rebasing: valid)) { stored in
             guard let stored else { return body(nil) }
-            guard let start = valueStart(in: stored) else { return false }
-            return body(UnsafeRawBufferPointer(rebasing: stored[start...]))
+            guard let value = liveValue(in: stored) else { return false }
+            return body(value)
         }
         counters.reads.add(UInt64(count), ordering: .relaxed)
         return count
@@ -200,8 +200,8 @@ extension ReplicatedKeyValue: KeyValueBatchService {
             bytes += value.count
             if !followsMachine, status.marker == nil { try status.learnMarker(from: store) }
             // The buffer is only read during the call.
-            guard let start = value.withUnsafeBytes(valueStart) else { return nil }
-            if start > 0 { value.removeFirst(start) }
+            guard let count = value.withUnsafeBytes({ liveValue(in: $0)?.bytes.count }) else { return nil }
+            if count < value.count { value.removeFirst(value.count - count) }
             return .success(value)
         } catch {
             inbox.noteReadFailure(error, of: .keyValue)
@@ -209,12 +209,16 @@ extension ReplicatedKeyValue: KeyValueBatchService {
         }
     }
 
-    /// Where the user's bytes begin in a value that was just read; nil if it is past its deadline by this node's time.
-    private func valueStart(in stored: UnsafeRawBufferPointer) -> Int? {
+    /// The user's part of a value that was just read; nil if it is past its deadline by this node's time.
+    private func liveValue(in stored: UnsafeRawBufferPointer) -> BorrowedValue? {
         // The marker is known before the first header can be read, so it must be loaded after the value.
-        guard let marker = status.marker, let found = ValueHeader.parse(stored, marker: marker) else { return 0 }
-        if let deadline = found.header.deadline, wallClock.now() > deadline { return nil }
-        return found.valueStart
+        guard let marker = status.marker, let found = ValueHeader.parse(stored, marker: marker) else {
+            return BorrowedValue(stored)
+        }
+        let bytes = UnsafeRawBufferPointer(rebasing: stored[found.valueStart...])
+        guard let deadline = found.header.deadline else { return BorrowedValue(bytes) }
+        let now = wallClock.now()
+        return now > deadline ? nil : BorrowedValue(bytes, expiry: (deadline, now))
     }
 }
 

@@ -177,7 +177,7 @@ final class NoStore: KeyValueBatchService {
     func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? { nil }
 
     func withValuesAtOnce(
-        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (BorrowedValue?) -> Bool
     ) -> Int { 0 }
 
     func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {

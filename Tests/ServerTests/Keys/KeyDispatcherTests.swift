@@ -56,11 +56,11 @@ private final class HeldStore: PlainKeysOnly {
     var readsAtOnce: Bool { seen.isAlone }
 
     func withValuesAtOnce(
-        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (BorrowedValue?) -> Bool
     ) -> Int {
         keys.prefix { key in
             state.withLock { $0.valuesRead += 1 }
-            return body(key)
+            return body(BorrowedValue(key))
         }.count
     }
 

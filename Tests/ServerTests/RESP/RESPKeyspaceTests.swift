@@ -231,8 +231,8 @@ import Testing
 
     @Test func plainCommandsWorkBelowTheFeatureLevel() throws {
         let redis = try SteppedRedis(SteppedNode(level: FeatureLevel.oldest - 1))
-        #expect(try redis.ask("SET k 1; INCR k; GET k") == "+OK :2 2")
-        for command in ["SET k v EX 1", "SETNX k v", "EXISTS k", "DEL k"] {
+        #expect(try redis.ask("SET k 1; INCR k; GET k; EXISTS k") == "+OK :2 2 :1")
+        for command in ["SET k v EX 1", "SETNX k v", "DBSIZE", "DEL k"] {
             #expect(try redis.ask(command).contains("needs feature level"), "\(command)")
         }
     }

@@ -59,11 +59,12 @@ private final class CountingStore: PlainKeysOnly {
     }
 
     func withValuesAtOnce(
-        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (BorrowedValue?) -> Bool
     ) -> Int {
         for (place, key) in keys.enumerated() {
             var isTaken = false
-            guard withValueInMemory(of: key, { isTaken = body($0) }), isTaken else { return place }
+            let isKnown = withValueInMemory(of: key) { value in isTaken = body(value.map { BorrowedValue($0) }) }
+            guard isKnown, isTaken else { return place }
         }
         return keys.count
     }

@@ -29,7 +29,7 @@ extension PlainKeysOnly {
     func draftInMemory(now: Int64?, bytesMax: Int) -> KeyDraft? { nil }
     func draft(now: Int64?, unless isAbandoned: @escaping () -> Bool) -> KeyDraft? { nil }
     func withValuesAtOnce(
-        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (BorrowedValue?) -> Bool
     ) -> Int { 0 }
     func refusal(of request: KeyspaceRequest) -> KeyspaceAnswer? {
         KeyspaceAnswer(revision: 0, now: 0, outcome: .refused(request.problem ?? .invalid("this store is a fake")))

@@ -47,7 +47,7 @@ final class ForgetfulStore: KeyValueBatchService {
     }
 
     func withValuesAtOnce(
-        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (UnsafeRawBufferPointer?) -> Bool
+        of keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, _ body: (BorrowedValue?) -> Bool
     ) -> Int {
         let count = real.withValuesAtOnce(of: keys, body)
         served.add(count, ordering: .relaxed)

@@ -8,7 +8,9 @@ package enum ValuePart: Hashable, Sendable {
     case bytes(start: Int64, end: Int64)
 
     /// Cuts the part out of a value.
-    package func result(for value: [UInt8]) -> StepResult {
+    package func result(for value: [UInt8]) -> StepResult { value.withUnsafeBytes { result(for: $0) } }
+
+    package func result(for value: UnsafeRawBufferPointer) -> StepResult {
         guard case .bytes(let start, let end) = self else { return .number(Int64(value.count)) }
         guard start >= 0 || end >= 0 || start <= end else { return .bytes([]) }
         let first = max(0, start < 0 ? value.count + Int(start) : Int(start))

@@ -89,10 +89,40 @@ struct RESPAnswers {
     mutating func append(_ reply: RESPReply) { put(reply, for: queue.next) }
 
     /// Encodes the value of a read that has no place, while ``count`` is 0. Returns false if the output is full.
-    mutating func append(value: UnsafeRawBufferPointer?) -> Bool {
-        guard hasCapacity else { return false }
-        if let value { RESPReply.writeBulk(value, to: &output) } else { encode(.null) }
+    mutating func append(value: BorrowedValue?) -> Bool {
+        guard write(value) else { return false }
         queue.skipOldest()
+        return true
+    }
+
+    /// Encodes the reply to a read that has no place, while ``count`` is 0.
+    /// - Parameter serve: passes the value of each key to its argument, and returns whether that took them all.
+    /// - Returns: false if nothing was encoded.
+    mutating func append(_ read: RESPRead, keyCount: Int, serve: ((BorrowedValue?) -> Bool) -> Bool) -> Bool {
+        let start = output.writerIndex
+        var (existing, reply): (Int, RESPReply?) = (0, nil)
+        if case .values = read { RESPReply.writeHeader(UInt8(ascii: "*"), keyCount, to: &output) }
+        let isWhole = serve { value in
+            switch read {
+            case .values: return write(value)
+            case .count: existing += value == nil ? 0 : 1
+            case .type, .deadline, .part: reply = read.reply(to: value)
+            }
+            return true
+        }
+        guard isWhole else {
+            output.moveWriterIndex(to: start)
+            return false
+        }
+        if case .count = read { reply = .integer(existing) }
+        if let reply { encode(reply) }
+        queue.skipOldest()
+        return true
+    }
+
+    private mutating func write(_ value: BorrowedValue?) -> Bool {
+        guard hasCapacity else { return false }
+        if let value { RESPReply.writeBulk(value.bytes, to: &output) } else { encode(.null) }
         return true
     }
 

@@ -70,13 +70,7 @@ extension RESPCommand {
     }
 
     private static func getter(_ name: String, _ unit: RESPTimeUnit, _ summary: String) -> RESPCommand {
-        RESPCommand(name, 2, "readonly fast", .one, summary) { parser in
-            .plan(
-                .read(parser.argument(1), .keys) { record, now in
-                    guard let record else { return .integer(-2) }
-                    return .integer(record.deadline.map { unit.express($0, now: now) } ?? -1)
-                })
-        }
+        RESPCommand(name, 2, "readonly fast", .one, summary) { _ in .read(.deadline(unit)) }
     }
 
     private static func expire(_ parser: RESPParser, _ unit: RESPTimeUnit) -> RESPRequest {

@@ -9,11 +9,10 @@ extension RESPCommand {
         RESPCommand("delete", 2, "write", .one, "Deletes a key without reading it.") {
             .change(.write(.delete(key: $0.argument(1)), session: nil))
         },
-        RESPCommand("exists", -2, "readonly fast", .all, "Counts the given keys that exist.", read: countExisting),
-        RESPCommand("touch", -2, "readonly fast", .all, "Counts keys, as EXISTS does.", read: countExisting),
-        RESPCommand("type", 2, "readonly fast", .one, "Says whether a key holds a string or is missing.") {
-            let step = TransactionStep.range(RangeQuery(.key($0.argument(1)), content: .count))
-            return .plan(RESPPlan(step) { $0.number.map { .status($0 == 0 ? "none" : "string") } })
+        RESPCommand("exists", -2, "readonly fast", .all, "Counts the given keys that exist.") { _ in .read(.count) },
+        RESPCommand("touch", -2, "readonly fast", .all, "Counts keys, as EXISTS does.") { _ in .read(.count) },
+        RESPCommand("type", 2, "readonly fast", .one, "Says whether a key holds a string or is missing.") { _ in
+            .read(.type)
         },
         RESPCommand("rename", 3, "write", .two, "Moves a value and its deadline to another key.", read: rename),
         RESPCommand("renamenx", 3, "write fast", .two, "Renames a key if the new one is missing.") {
@@ -37,10 +36,6 @@ extension RESPCommand {
         let keys = parser.arguments(from: 1)
         guard keys.count <= RESPLimits.keysPerDeleteMax else { return .plan(.delete(keys)) }
         return .change(.write(.deleteCounting(keys: keys), session: nil))
-    }
-
-    private static func countExisting(_ parser: RESPParser) -> RESPRequest {
-        .plan(.sum(parser.arguments(from: 1).map { .range(RangeQuery(.key($0), content: .count)) }))
     }
 
     private static func rename(_ parser: RESPParser) -> RESPRequest {

@@ -37,7 +37,7 @@ extension RESPCommand {
         RESPCommand("delifeq", 3, "write fast", .one, "Deletes a key if it has the given value.") {
             .plan(.number(.delete(.key($0.argument(1)), ifValue: $0.argument(2))))
         },
-        RESPCommand("mget", -2, reads, .all, "Reads several values atomically.", read: getSeveral),
+        RESPCommand("mget", -2, reads, .all, "Reads several values atomically.") { _ in .read(.values) },
         RESPCommand("mset", -3, writes, .pairs, "Writes several values atomically.") {
             setSeveral($0, onlyIfAllAreMissing: false)
         },
@@ -47,9 +47,7 @@ extension RESPCommand {
         RESPCommand("append", 3, edits, .one, "Adds bytes to the end of a value.") {
             .plan(.number(.append(key: $0.argument(1), suffix: $0.argument(2))))
         },
-        RESPCommand("strlen", 2, reads, .one, "Gives the length of a value.") {
-            .plan(part(.length, of: $0.argument(1)))
-        },
+        RESPCommand("strlen", 2, reads, .one, "Gives the length of a value.") { _ in .read(.part(.length)) },
         RESPCommand("getrange", 4, "readonly", .one, "Reads a part of a value.", read: getRange),
         RESPCommand("substr", 4, "readonly", .one, "Reads a part of a value, as GETRANGE does.", read: getRange),
         RESPCommand("setrange", 4, writes, .one, "Overwrites a part of a value.", read: setRange),
@@ -166,12 +164,6 @@ extension RESPCommand {
 
     // MARK: Several keys
 
-    private static func getSeveral(_ parser: RESPParser) -> RESPRequest {
-        let steps: [TransactionStep] = parser.arguments(from: 1).map { .range(RangeQuery(.key($0))) }
-        return .plan(
-            RESPPlan(steps: steps) { outcome in .array(outcome.results.map { RESPReply(valueOf: $0.record) }) })
-    }
-
     private static func setSeveral(_ parser: RESPParser, onlyIfAllAreMissing: Bool) -> RESPRequest {
         guard parser.argumentCount % 2 == 1 else { return .reply(.wrongArity(parser.text(0).lowercased())) }
         let puts = stride(from: 1, to: parser.argumentCount, by: 2).map {
@@ -185,26 +177,16 @@ extension RESPCommand {
 
     // MARK: Parts of values
 
-    private static func part(_ part: ValuePart, of key: [UInt8]) -> RESPPlan {
-        var query = RangeQuery(.key(key))
-        query.part = part
-        return RESPPlan(.range(query)) { given in
-            let result = if case .range = given { part.result(for: given.record?.value ?? []) } else { given }
-            guard case .bytes(let bytes?) = result else { return result.number.map(RESPReply.integer) }
-            return .bulk(bytes)
-        }
-    }
-
     private static func getRange(_ parser: RESPParser) -> RESPRequest {
         guard let start = parser.integer(2), let end = parser.integer(3) else { return .notAnInteger }
-        return .plan(part(.bytes(start: start, end: end), of: parser.argument(1)))
+        return .read(.part(.bytes(start: start, end: end)))
     }
 
     private static func setRange(_ parser: RESPParser) -> RESPRequest {
         guard let offset = parser.integer(2) else { return .notAnInteger }
         guard offset >= 0 else { return .reply(.error("ERR offset is out of range")) }
         let bytes = parser.argument(3)
-        guard !bytes.isEmpty else { return .plan(part(.length, of: parser.argument(1))) }
+        guard !bytes.isEmpty else { return .read(.part(.length)) }
         guard Int(offset) <= KeyValueLimits.valueBytesMax - bytes.count else {
             return .reply(RESPReply(StepFailure.valueTooLong))
         }

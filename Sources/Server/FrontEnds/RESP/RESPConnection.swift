@@ -288,6 +288,7 @@ extension RESPConnection {
         case .get:
             guard enter(.reading) else { return false }
             parser.withArgument(1) { get($0) }
+        case .read(let read): return mayGetAtOnce && readAtOnce(read, parser) || run(read.plan(parser))
         case .put(let put):
             guard enter(.writing) else { return false }
             parser.withPut(put) { requests.submit($0, track(operations.keys.put, bytes: $0.byteCount)) }
@@ -299,7 +300,7 @@ extension RESPConnection {
         return true
     }
 
-    /// Whether the next GETs may be answered straight from the store, without a ticket or a place in the queue.
+    /// Whether the next reads may be answered straight from the store, without a ticket or a place in the queue.
     private var mayGetAtOnce: Bool {
         answers.count == 0 && held == nil && access.isIdentified && !transaction.isOpen
             && (transaction.database ?? client.database) == .zero
@@ -308,6 +309,19 @@ extension RESPConnection {
     private func getAtOnce(_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int {
         requests.getAtOnce(keys, by: access.caller, operation: operations.keys.get, begun: now) {
             answers.append(value: $0)
+        }
+    }
+
+    private func readAtOnce(_ read: RESPRead, _ parser: RESPParser) -> Bool {
+        let count = read.keyCount(in: parser)
+        guard count <= RESPLimits.keysAtOnceMax else { return false }
+        let operation = count == 1 ? operations.keys.get : operations.keys.transaction
+        return parser.withKeys(count) { keys in
+            answers.append(read, keyCount: count) { accept in
+                requests.getAtOnce(
+                    keys, areOneRequest: true, sendsValues: read.sendsValues, by: access.caller, operation: operation,
+                    begun: now, accept) > 0
+            }
         }
     }
 

@@ -15,6 +15,8 @@ enum RESPLimits {
     static let commandBytesMax = KeyValueLimits.valueBytesMax + 1024 * 1024
     /// Keys of a DEL that takes the short path. A longer one is a transaction.
     static let keysPerDeleteMax = KeyValueLimits.keysPerDeleteMax
+    /// Keys of a read that is answered from borrowed values, on the event loop. A longer one is a transaction.
+    static let keysAtOnceMax: Int = 256
     /// Keys of one command.
     static let keysMax: Int = KeyspaceLimits.stepsMax
     /// Commands between MULTI and EXEC, where a command counts once for each key; and the bytes of their arguments.

@@ -106,6 +106,16 @@ struct RESPParser {
         progress.ranges.withUnsafeBufferPointer { ranges in withBytes { body(Arguments(bytes: $0, ranges: ranges)) } }
     }
 
+    /// Lends `count` arguments behind the command's name. Unsafe: they are valid only during the call of `body`.
+    func withKeys<Value>(_ count: Int, _ body: (UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Value) -> Value {
+        withArguments { arguments in
+            withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: count) { keys in
+                for place in 0..<count { keys.initializeElement(at: place, to: arguments[place + 1]) }
+                return body(UnsafeBufferPointer(keys))
+            }
+        }
+    }
+
     /// A copy whose command begins at argument `count`. Use it only to read arguments.
     func droppingArguments(_ count: Int) -> RESPParser {
         var rest = self

@@ -8,6 +8,8 @@ import KeyValue
 enum RESPRequest {
     /// `GET key`. The key stays in the parser's buffer.
     case get
+    /// Any other command that only reads the keys which it names.
+    case read(RESPRead)
     /// A SET that answers +OK, or null if its condition does not hold. Its bytes stay in the parser's buffer.
     case put(RESPPut)
     /// SET in a session and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new
@@ -76,6 +78,7 @@ extension RESPRequest {
             case .between(let make): make(database)
             case .reply(let reply): RESPPlan(reply)
             case .get: .value(of: parser.argument(1))
+            case .read(let read): read.plan(parser)
             case .put(let put): parser.withPut(put) { .set($0.step) }
             case .change(.write(let write, let session)): Self.plan(of: write, session: session)
             default: nil

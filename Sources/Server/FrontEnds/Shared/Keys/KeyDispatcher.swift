@@ -151,11 +151,14 @@ package final class KeyDispatcher {
     /// Serves linearizable reads together and inside the call, which spares each its own request. The connection must
     /// have no request in flight. As for any read, the caller needs the permission before and after the store is read.
     /// The buffers are valid only during the calls.
-    /// - Parameter accept: encodes a value, or returns false if the connection has no capacity.
-    /// - Returns: how many reads were served, from the first on. The next one must be submitted.
+    /// - Parameters:
+    ///   - areOneRequest: the keys are read at one moment, and count only if all are served.
+    ///   - sendsValues: false if the answers take no memory for the values.
+    ///   - accept: encodes a value, or returns false if the connection has no capacity.
+    /// - Returns: how many keys were served, from the first on. The next request must be submitted.
     package func getAtOnce(
-        _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, by caller: Caller, operation: OperationMetrics,
-        begun: UInt64, _ accept: (UnsafeRawBufferPointer?) -> Bool
+        _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, areOneRequest: Bool = false, sendsValues: Bool = true,
+        by caller: Caller, operation: OperationMetrics, begun: UInt64, _ accept: (BorrowedValue?) -> Bool
     ) -> Int {
         // Rates and traces need to see each read.
         guard operation.tracer == nil, !caller.isChecked || !caller.authenticator.limits.hasRates,
@@ -164,16 +167,17 @@ package final class KeyDispatcher {
         let allowed = caller.isChecked ? caller.readablePrefix(of: keys) : keys
         var (place, sent) = (0, 0)
         let count = store.withValuesAtOnce(of: allowed) { value in
-            let bytes = value?.count ?? 0
-            guard bytes <= MemoryBudget.smallBytesMax || reads?.large.admits(bytes) == true,
+            let bytes = sendsValues ? value?.bytes.count ?? 0 : 0
+            let answerBytes = areOneRequest ? sent + bytes : bytes
+            guard answerBytes <= MemoryBudget.smallBytesMax || reads?.large.admits(answerBytes) == true,
                 !caller.isChecked || caller.isConfirmed && caller.mayRead(allowed[place]), accept(value)
             else { return false }
             (place, sent) = (place + 1, sent + bytes)
             return true
         }
-        guard count > 0 else { return 0 }
+        guard count >= (areOneRequest ? keys.count : 1) else { return 0 }
         traffic.noteRead()
-        operation.record(since: begun, .ok, count: UInt64(count))
+        operation.record(since: begun, .ok, count: areOneRequest ? 1 : UInt64(count))
         operation.count(received: keys.prefix(count).reduce(0) { $0 + $1.count }, sent: sent)
         return count
     }

@@ -1,0 +1,73 @@
+// The commands that only read the keys which they name. A single node answers them from borrowed values. Everywhere
+// else they are the steps of a transaction, and both ways must give the same reply.
+import KeyValue
+
+/// What a command tells of its keys, which stay in the parser's buffer.
+enum RESPRead {
+    /// The values of all its arguments.
+    case values
+    /// How many of its arguments exist.
+    case count
+    // These read their first argument.
+    case type
+    case deadline(RESPTimeUnit)
+    case part(ValuePart)
+
+    /// The keys are the arguments from 1 to this number.
+    func keyCount(in parser: RESPParser) -> Int {
+        switch self {
+        case .values, .count: parser.argumentCount - 1
+        case .type, .deadline, .part: 1
+        }
+    }
+
+    /// Whether the reply may be as large as the values.
+    var sendsValues: Bool {
+        switch self {
+        case .values, .part(.bytes): true
+        case .count, .type, .deadline, .part(.length): false
+        }
+    }
+
+    /// The reply of a command that reads one key; nil for the others. `value` is nil for a missing key.
+    func reply(to value: BorrowedValue?) -> RESPReply? {
+        switch self {
+        case .values, .count: nil
+        case .type: Self.typeName(exists: value != nil)
+        case .deadline(let unit): Self.time(exists: value != nil, value?.expiry, in: unit)
+        case .part(let part): Self.cut(part.result(for: value?.bytes ?? UnsafeRawBufferPointer(start: nil, count: 0)))
+        }
+    }
+
+    func plan(_ parser: RESPParser) -> RESPPlan {
+        func steps(_ content: RangeQuery.Content) -> [TransactionStep] {
+            (1..<1 + keyCount(in: parser)).map { .range(RangeQuery(.key(parser.argument($0)), content: content)) }
+        }
+        switch self {
+        case .values:
+            return RESPPlan(steps: steps(.records)) { .array($0.results.map { RESPReply(valueOf: $0.record) }) }
+        case .count: return .sum(steps(.count))
+        case .type: return RESPPlan(steps(.count)[0]) { $0.number.map { Self.typeName(exists: $0 > 0) } }
+        case .deadline(let unit):
+            return .read(parser.argument(1), .keys) { record, now in
+                Self.time(exists: record != nil, record?.deadline.map { ($0, now) }, in: unit)
+            }
+        case .part(let part):
+            var query = RangeQuery(.key(parser.argument(1)))
+            query.part = part
+            return RESPPlan(.range(query), reply: Self.cut)
+        }
+    }
+
+    private static func typeName(exists: Bool) -> RESPReply { .status(exists ? "string" : "none") }
+
+    private static func time(
+        exists: Bool, _ expiry: (deadline: Int64, now: Int64)?, in unit: RESPTimeUnit
+    ) -> RESPReply {
+        .integer(expiry.map { unit.express($0.deadline, now: $0.now) } ?? (exists ? -1 : -2))
+    }
+
+    private static func cut(_ result: StepResult) -> RESPReply? {
+        if case .bytes(let bytes?) = result { .bulk(bytes) } else { result.number.map(RESPReply.integer) }
+    }
+}
