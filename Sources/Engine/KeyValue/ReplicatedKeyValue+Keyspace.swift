@@ -344,7 +344,7 @@ extension KeyspaceError {
 
 extension RequestError {
     /// The failure of a proposal that a read made. The read may be repeated, whatever became of the proposal.
-    var ofRead: RequestError {
+    package var ofRead: RequestError {
         if case .unknown(let why) = self { .unavailable(why) } else { self }
     }
 }

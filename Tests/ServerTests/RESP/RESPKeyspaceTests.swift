@@ -136,15 +136,6 @@ import Testing
         #expect(redis.node.lastIndex - before <= 5)
     }
 
-    @Test func writesThatReturnValuesGoAFewAtATime() throws {
-        let redis = try SteppedRedis()
-        try redis.ask("SETNX k 0")
-        let (before, count) = (redis.node.lastIndex, RESPLimits.writesWithValuesMax * 4)
-        let answer = try redis.ask((1...count).map { "GETSET k \($0)" }.joined(separator: "; "))
-        #expect(answer == (0..<count).map { "\($0)" }.joined(separator: " "))
-        #expect(redis.node.lastIndex - before >= 4)
-    }
-
     /// The SETNX read more than a chain's share of an entry. Each later write would change their answers.
     @Test(arguments: [FeatureLevel.oldest, FeatureLevel.supported])
     func deferredWritesKeepTheirOrder(level: UInt32) throws {

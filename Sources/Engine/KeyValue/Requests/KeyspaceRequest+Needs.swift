@@ -234,6 +234,19 @@ extension KeyPut {
 }
 
 extension TransactionStep {
+    /// Whether the step's result may be much larger than the step.
+    package var returnsValues: Bool {
+        switch self {
+        case .range(let query):
+            query.part != .length && (query.range.isSpan ? query.content != .count : query.content == .records)
+        case .put(let put): put.returnsPrevious
+        case .delete(_, _, let returnsPrevious): returnsPrevious
+        case .transaction(let nested): nested.contains(step: { $0.returnsValues })
+        case .inDatabase(_, let step): step.returnsValues
+        default: false
+        }
+    }
+
     fileprivate var canWrite: Bool {
         switch self {
         case .range, .anyKey: false

@@ -1,4 +1,5 @@
 // Encodes the answers of one RESP connection as they become due, and bounds what its requests hold.
+import Cluster
 import FrontEndKit
 import KeyValue
 import NIOCore
@@ -12,6 +13,8 @@ struct RESPAnswers {
         var isBarrier: Bool = false
         var isWriteWithValues: Bool = false
         var hasScripts: Bool = false
+        /// It only reads, so a failure never leaves its outcome unknown.
+        var isRead: Bool = false
         /// The function that makes the reply, if the request is a plan.
         var reply: ((RESPPlan.Outcome) -> RESPReply)?
     }
@@ -25,6 +28,8 @@ struct RESPAnswers {
     private var output = ByteBuffer()
     /// The requests in flight that write and return values.
     private var writesWithValues: Int = 0
+    /// The tag of the last plan that ``RESPPlan/mayInflate``.
+    private var inflatingTag: UInt64?
     /// A barrier is in flight; no further request may start.
     private var isBlocked: Bool = false
     /// An answer that ends the connection is known; no further request may start.
@@ -43,6 +48,8 @@ struct RESPAnswers {
     var heldBytes: Int { queue.heldBytes }
     /// The tag of the oldest request whose answer is not encoded yet, or else of the next request.
     var oldest: UInt64 { queue.oldest }
+    /// The tag of the next request.
+    var next: UInt64 { queue.next }
 
     var allowsRequest: Bool {
         !hasLast && !isBlocked && queue.count < RESPLimits.pipelinedRequestsMax
@@ -53,6 +60,19 @@ struct RESPAnswers {
     /// Such a write's answer can't wait once it is made, so they run one at a time while memory is short.
     var allowsWriteWithValues: Bool {
         writesWithValues == 0 || writesWithValues < RESPLimits.writesWithValuesMax && !budget.isHalfSpent
+    }
+
+    /// Whether a write in flight may make a value large, so that the stored values tell nothing of later answers.
+    var mayInflate: Bool {
+        inflatingTag.map { $0 >= queue.oldest } == true || inFlightBytes > inFlight * RESPLimits.smallRequestBytesMax
+    }
+
+    /// Whether a plan's answer may be much larger than its request. In a pipeline, the stored values tell that.
+    func mayBeLarge(_ plan: RESPPlan, in store: @autoclosure () -> (any KeyValueBatchService)?) -> Bool {
+        guard plan.returnsValues else { return false }
+        guard inFlight > 0, !mayInflate, !budget.isHalfSpent, let bytes = store().flatMap(plan.valueBytes)
+        else { return true }
+        return bytes > MemoryBudget.smallBytesMax
     }
 
     /// Whether the output takes another value.
@@ -75,14 +95,15 @@ struct RESPAnswers {
     }
 
     /// Reserves the place of a plan's answer, and returns its tag.
-    mutating func expect(_ plan: RESPPlan, bytes: Int, isWriteWithValues: Bool) -> UInt64 {
+    mutating func expect(_ plan: RESPPlan, bytes: Int, isWriteWithValues: Bool, isRead: Bool = false) -> UInt64 {
         isBlocked = plan.isBarrier
         unusualCount += 1
         if isWriteWithValues { writesWithValues += 1 }
+        if !isRead, plan.mayInflate { inflatingTag = queue.next }
         return queue.expect(
             Expected(
                 isBarrier: plan.isBarrier, isWriteWithValues: isWriteWithValues, hasScripts: !plan.scripts.isEmpty,
-                reply: plan.reply), bytes: bytes)
+                isRead: isRead, reply: plan.reply), bytes: bytes)
     }
 
     /// Adds an answer that needs no store.
@@ -143,7 +164,9 @@ struct RESPAnswers {
         case .value(let value): put(value.map { .bulk(Array($0)) } ?? .null, for: tag)
         case .number(let number):
             put(expected?.isNumber == true ? .integer(Int(truncatingIfNeeded: number)) : .ok, for: tag)
-        case .failed(let error, let id): fail(RESPReply(failure: error, request: id), for: tag, isLoneScript)
+        case .failed(let error, let id):
+            let failure = expected?.isRead == true ? error.ofRead : error
+            fail(RESPReply(failure: failure, request: id), for: tag, isLoneScript)
         case .refused(let refusal, _): fail(RESPReply(refusal), for: tag, isLoneScript)
         case .keyspace(let answer):
             let reply = RESPReply(answer, by: expected?.reply ?? RESPPlan.replyToPut)

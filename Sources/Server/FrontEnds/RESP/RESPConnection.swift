@@ -2,8 +2,9 @@
 // Everything runs on the connection's event loop; nothing blocks or awaits.
 //
 // Requests appear to run one after the other. Reads overlap with reads, and writes with writes, which both reach the
-// store in submission order. A read waits for earlier writes, and a write for earlier reads. No answer is dropped
-// because the client stopped sending, and all buffers are bounded.
+// store in submission order. A write waits for earlier reads. A read waits for earlier writes, unless more writes
+// follow: then it goes through the log between them, so that they share a sync. No answer is dropped because the client
+// stopped sending, and all buffers are bounded.
 import Base
 import Cluster
 import FrontEndKit
@@ -14,22 +15,6 @@ import NIOCore
 final class RESPConnection: StreamHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
-
-    /// The kind of the requests in flight. Reads and writes are never in flight together.
-    private enum Phase {
-        case reading
-        case writing
-        case scripting
-    }
-
-    /// Whether the next command may start. The socket is read only while it may.
-    private enum Intake {
-        case open
-        /// The command waits for earlier answers, or for the client to read them. Each pass tries it again.
-        case stalled
-        /// The command waits for a sign-in or for a count of the keys, until ``resume(with:)``.
-        case suspended
-    }
 
     private let requests: KeyDispatcher
     private let information: RESPInformation
@@ -245,6 +230,11 @@ extension RESPConnection {
             reply(answer)
             return true
         }
+        if phase == .writing, answers.inFlight > 0, pipeline.hasWrite(afterRead: request, answers.next, in: parser),
+            let plan = request.asPlan(parser, in: database), !answers.mayInflate, plan.suitsLog(of: requests.store)
+        {
+            return run(plan, amongWrites: true)
+        }
         // The short paths of GET, SET and INCR lead to database 0.
         if database != .zero, let plan = request.asPlan(parser, in: database) { return run(plan) }
         switch request {
@@ -288,7 +278,11 @@ extension RESPConnection {
         case .get:
             guard enter(.reading) else { return false }
             parser.withArgument(1) { get($0) }
-        case .read(let read): return mayGetAtOnce && readAtOnce(read, parser) || run(read.plan(parser))
+        case .read(let read):
+            if mayGetAtOnce, read.answer(parser, by: access.caller, from: requests, operations, now, into: &answers) {
+                return true
+            }
+            return run(read.plan(parser))
         case .put(let put):
             guard enter(.writing) else { return false }
             parser.withPut(put) { requests.submit($0, track(operations.keys.put, bytes: $0.byteCount)) }
@@ -312,19 +306,6 @@ extension RESPConnection {
         }
     }
 
-    private func readAtOnce(_ read: RESPRead, _ parser: RESPParser) -> Bool {
-        let count = read.keyCount(in: parser)
-        guard count <= RESPLimits.keysAtOnceMax else { return false }
-        let operation = count == 1 ? operations.keys.get : operations.keys.transaction
-        return parser.withKeys(count) { keys in
-            answers.append(read, keyCount: count) { accept in
-                requests.getAtOnce(
-                    keys, areOneRequest: true, sendsValues: read.sendsValues, by: access.caller, operation: operation,
-                    begun: now, accept) > 0
-            }
-        }
-    }
-
     /// If no earlier answer is outstanding, a read takes a place in the queue only when the store answers later.
     private func get(_ key: UnsafeRawBufferPointer) {
         let isFirst = answers.count == 0
@@ -340,7 +321,7 @@ extension RESPConnection {
     }
 
     /// Returns false if the plan has to wait for the requests in flight.
-    private func run(_ plan: RESPPlan) -> Bool {
+    private func run(_ plan: RESPPlan, amongWrites: Bool = false) -> Bool {
         if plan.awaitsCensus, let census = requests.store?.census { return run(plan, after: census) }
         guard plan.scripts.isEmpty else { return runScripts(plan) }
         guard plan.needsStore else {
@@ -349,14 +330,17 @@ extension RESPConnection {
         }
         let request = plan.request
         let isWrite = request.canWrite
-        let isWriteWithValues = isWrite && plan.returnsValues
-        guard enter(isWrite ? .writing : .reading),
-            !isWriteWithValues || answers.allowsWriteWithValues
-        else { return false }
-        let operation: KeyOperation = .keyspace(request, session: plan.session, consistency: .linearizable)
+        guard enter(isWrite || amongWrites ? .writing : .reading) else { return false }
+        let isWriteWithValues = phase == .writing && answers.mayBeLarge(plan, in: requests.store)
+        guard !isWriteWithValues || answers.allowsWriteWithValues else { return false }
         let bytes = request.byteCount
-        let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues)
-        requests.submit(operation, keyRequest(tag, operations.keys.of(operation), bytes: bytes))
+        let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues, isRead: !isWrite)
+        let ticket = keyRequest(tag, operations.keys.of(request), bytes: bytes)
+        if amongWrites {
+            requests.submitAmongWrites(request, ticket)
+        } else {
+            requests.submit(.keyspace(request, session: plan.session, consistency: .linearizable), ticket)
+        }
         return true
     }
 

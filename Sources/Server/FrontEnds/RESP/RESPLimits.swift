@@ -29,6 +29,9 @@ enum RESPLimits {
     /// The most writes and scripts of one connection that are in flight and return values. At this many the server
     /// stops reading. Their answers take memory as soon as they are applied, whether or not the client reads them.
     static let writesWithValuesMax: Int = 16
+    /// A write does not count there if the values that it returns are small now, and the requests in flight have at
+    /// most this many bytes on average.
+    static let smallRequestBytesMax: Int = 1024
     /// The longest pattern of SCAN or KEYS. A longer one gets an error.
     static let keyPatternBytesMax: Int = KeyValueLimits.keyBytesMax
     /// Matching a page of keys against a pattern may take this many steps, and `matchStepsPerByteMax` more for each

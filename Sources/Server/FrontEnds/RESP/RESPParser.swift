@@ -127,6 +127,26 @@ struct RESPParser {
         isInline ? unquoted.withUnsafeReadableBytes(body) : buffer.withUnsafeReadableBytes(body)
     }
 
+    /// How many commands behind the parsed one the first comes whose name `matches`; nil if none does among the next
+    /// `limit` that are buffered. It sees no inline command, and ends at one.
+    func distance(within limit: Int, toName matches: (UnsafeRawBufferPointer) -> Bool) -> Int? {
+        buffer.withUnsafeReadableBytes { bytes in
+            var (ahead, offset) = (Progress(), progress.offset)
+            let end = min(bytes.count, offset + RESPLimits.lineBytesMax)
+            for distance in 1...limit {
+                let rest = UnsafeRawBufferPointer(rebasing: bytes[offset..<end])
+                guard rest.first == UInt8(ascii: "*") else { return nil }
+                _ = ahead.advance(through: rest)
+                guard let name = ahead.ranges.first else { return nil }
+                if matches(UnsafeRawBufferPointer(rebasing: rest[name])) { return distance }
+                guard ahead.isComplete else { return nil }
+                offset += ahead.offset
+                ahead.reset()
+            }
+            return nil
+        }
+    }
+
     /// Whether nothing is buffered behind the parsed command.
     var isAtLastCommand: Bool { buffer.readableBytes == progress.offset }
 

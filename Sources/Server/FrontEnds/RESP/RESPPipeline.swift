@@ -14,11 +14,32 @@ struct RESPPipeline {
     /// Otherwise a connection that many threads share could never write again.
     static let refusalTimeMax: TimeAmount = .seconds(1)
 
+    /// A read between two writes goes through the log if the next write is at most this many commands ahead. That many
+    /// reads cost the log about as much as one sync.
+    static let loggedReadsMax: Int = 128
+
     /// The tag of its first request.
     private(set) var start: UInt64 = 0
     private var refusals: (first: NIODeadline, last: NIODeadline)?
 
+    /// The tag of the next write, if that was looked for.
+    private var nextWrite: UInt64 = 0
+
     var isRefused: Bool { refusals != nil }
+
+    /// Whether the parsed command, which gets `tag`, only reads named keys, and a write may run soon after it.
+    mutating func hasWrite(afterRead request: RESPRequest, _ tag: UInt64, in parser: RESPParser) -> Bool {
+        switch request {
+        case .get, .read: if isRefused { return false }
+        default: return false
+        }
+        if tag < nextWrite { return true }
+        let distance = parser.distance(within: Self.loggedReadsMax) { name in
+            RESPCommand.row(of: name).map { RESPCommand.all[$0].writes } ?? false
+        }
+        nextWrite = tag + UInt64(distance ?? 0)
+        return distance != nil
+    }
 
     /// Call it when input arrives although all requests are answered. `tag` is that of the next request.
     mutating func begin(at tag: UInt64, on flow: ConnectionFlow, in order: WriteOrder?) {

@@ -1,5 +1,6 @@
 // A command as steps of a transaction, with the function that turns their results into the reply. The same plan serves
 // alone and as a part of EXEC. It must not trap on results of another shape: a session may repeat an earlier answer.
+import Cluster
 import KeyValue
 
 /// A command's steps in the store, and the function that makes its reply. It stays on its connection's event loop.
@@ -75,15 +76,42 @@ struct RESPPlan {
     }
 
     /// Whether the answer may be much larger than the request.
-    var returnsValues: Bool {
+    var returnsValues: Bool { steps.contains(where: \.returnsValues) }
+
+    /// Whether a value may become much larger than the request.
+    var mayInflate: Bool {
         steps.contains { step in
             switch step.bare {
-            case .range(let query): query.content != .count
-            case .put(let put): put.returnsPrevious
-            case .delete(_, _, let returnsPrevious): returnsPrevious
+            case .overwrite, .copy, .copyToDatabase: true
             default: false
             }
         }
+    }
+
+    /// The bytes that the values which it reads or returns have now; nil unless a few keys in memory tell that.
+    func valueBytes(in store: any KeyValueBatchService) -> Int? {
+        guard steps.count <= RESPLimits.keysAtOnceMax else { return nil }
+        var bytes = 0
+        for step in steps {
+            let range: KeyRange
+            switch step {
+            case .range(let query): range = query.range
+            case .put(let put) where put.returnsPrevious: range = .key(put.key)
+            case .delete(let deleted, _, true): range = deleted
+            case .inDatabase, .transaction: return nil
+            default: continue
+            }
+            // The key is only read during the call.
+            guard case .key(let key) = range,
+                key.withUnsafeBytes({ store.withValueInMemory(of: $0) { bytes += $0?.count ?? 0 } })
+            else { return nil }
+        }
+        return bytes
+    }
+
+    /// Whether a read is cheap enough for the log, where every replica copies its values, also for their metadata.
+    func suitsLog(of store: (any KeyValueBatchService)?) -> Bool {
+        store.flatMap(valueBytes).map { $0 <= MemoryBudget.smallBytesMax } ?? (steps.count == 1)
     }
 
     /// The steps as the store's limit counts them.

@@ -1,5 +1,6 @@
 // The commands that only read the keys which they name. A single node answers them from borrowed values. Everywhere
 // else they are the steps of a transaction, and both ways must give the same reply.
+import FrontEndKit
 import KeyValue
 
 /// What a command tells of its keys, which stay in the parser's buffer.
@@ -14,7 +15,7 @@ enum RESPRead {
     case part(ValuePart)
 
     /// The keys are the arguments from 1 to this number.
-    func keyCount(in parser: RESPParser) -> Int {
+    private func keyCount(in parser: RESPParser) -> Int {
         switch self {
         case .values, .count: parser.argumentCount - 1
         case .type, .deadline, .part: 1
@@ -22,7 +23,7 @@ enum RESPRead {
     }
 
     /// Whether the reply may be as large as the values.
-    var sendsValues: Bool {
+    private var sendsValues: Bool {
         switch self {
         case .values, .part(.bytes): true
         case .count, .type, .deadline, .part(.length): false
@@ -36,6 +37,25 @@ enum RESPRead {
         case .type: Self.typeName(exists: value != nil)
         case .deadline(let unit): Self.time(exists: value != nil, value?.expiry, in: unit)
         case .part(let part): Self.cut(part.result(for: value?.bytes ?? UnsafeRawBufferPointer(start: nil, count: 0)))
+        }
+    }
+
+    /// Answers the parsed command from the store's memory. The connection must have no request in flight.
+    /// - Returns: false if its ``plan(_:)`` must serve it.
+    func answer(
+        _ parser: RESPParser, by caller: Caller, from requests: KeyDispatcher, _ operations: RESPOperations,
+        _ begun: UInt64, into answers: inout RESPAnswers
+    ) -> Bool {
+        let count = keyCount(in: parser)
+        guard count <= RESPLimits.keysAtOnceMax else { return false }
+        let operation = count == 1 ? operations.keys.get : operations.keys.transaction
+        return parser.withKeys(count) { keys in
+            answers.append(self, keyCount: count) { accept in
+                let served = requests.getAtOnce(
+                    keys, areOneRequest: true, sendsValues: sendsValues, by: caller, operation: operation, begun: begun,
+                    accept)
+                return served > 0
+            }
         }
     }
 

@@ -87,8 +87,14 @@ package final class KeyDispatcher {
         }
     }
 
-    private func submitOwned(_ operation: KeyOperation, _ request: KeyTicket) {
-        guard let opened = open.begin(request, isWrite: operation.canWrite) else { return }
+    /// Submits a read that goes through the log like a write, behind its connection's writes in flight and before the
+    /// later ones. So those need not wait for each other. It may fail like a write too.
+    package func submitAmongWrites(_ read: KeyspaceRequest, _ request: KeyTicket) {
+        submitOwned(.keyspace(read, session: nil, consistency: .linearizable), request, isLogged: true)
+    }
+
+    private func submitOwned(_ operation: KeyOperation, _ request: KeyTicket, isLogged: Bool = false) {
+        guard let opened = open.begin(request, isWrite: isLogged || operation.canWrite) else { return }
         guard opened.isWrite, mustWaitForUsers(request.caller) else { return start(operation, opened) }
         users.enqueue(opened, bytes: operation.byteCount) { [self] in start(operation, opened) }
     }

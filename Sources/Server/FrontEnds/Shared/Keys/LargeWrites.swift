@@ -168,16 +168,3 @@ extension KeyTransaction {
         return failure.contains(where: \.returnsValues)
     }
 }
-
-extension TransactionStep {
-    fileprivate var returnsValues: Bool {
-        switch bare {
-        case .range(let query):
-            if case .key = query.range { query.content == .records } else { query.content != .count }
-        case .put(let put): put.returnsPrevious
-        case .delete(_, _, let returnsPrevious): returnsPrevious
-        case .transaction(let nested): (nested.success + nested.failure).contains(where: \.returnsValues)
-        default: false
-        }
-    }
-}
