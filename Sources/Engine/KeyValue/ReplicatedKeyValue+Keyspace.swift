@@ -57,7 +57,7 @@ extension ReplicatedKeyValue {
     }
 
     private func engineRefusal(of request: KeyspaceRequest) -> KeyspaceRefusal? {
-        if request.needsOrder, store?.keepsOrder == false { return .needsOrder }
+        if store?.keepsOrder == false, request.needsOrder { return .needsOrder }
         if request.isWhole, lacksWholeTransactions, request.mayDeleteUnread {
             return .invalid(
                 "a transaction that reads a range and deletes one needs feature level "

@@ -41,8 +41,8 @@ final class CommandWriter: KeyspaceWriter {
     private var previousBytes: Int = 0
     private var start: Work = Work()
 
-    /// Up to this many changes are searched one by one.
-    private static let searchedMax: Int = 8
+    /// Up to this many changes are searched one by one. It must stay below ``WritesByKey/writesMin``.
+    private static let searchedMax: Int = 32
     /// A key also stands in up to four derived rows.
     private static let rowsPerKey: Int = 5
     private static let overheadBytes: Int = 128
@@ -267,7 +267,9 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     private func place(of key: [UInt8]) -> Int? {
-        places.isEmpty ? changes.firstIndex { $0.key == key } : places[key]
+        guard places.isEmpty else { return places[key] }
+        // Keys often share their beginning.
+        return changes.indices.first { changes[$0].key.last == key.last && changes[$0].key == key }
     }
 
     private func add(_ change: consuming Change) {

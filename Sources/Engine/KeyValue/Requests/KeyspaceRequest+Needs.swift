@@ -90,7 +90,12 @@ extension KeyspaceRequest {
     /// Whether the request may delete all keys at once.
     var mayDeleteAll: Bool {
         guard case .transaction(let transaction) = self else { return false }
-        return transaction.contains(step: { $0 == .deleteAll || $0 == .deleteEveryDatabase })
+        return transaction.contains(step: { step in
+            switch step {
+            case .deleteAll, .deleteEveryDatabase: true
+            default: false
+            }
+        })
     }
 
     /// False for a transaction of blind puts, which reads nothing while history is off.
