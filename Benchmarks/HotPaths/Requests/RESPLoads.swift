@@ -1,4 +1,4 @@
-// GET and SET over RESP.
+// One command of each kind over RESP.
 import Cluster
 import FrontEndKit
 import KeyCalls
@@ -10,10 +10,11 @@ import StrataNode
 @testable import RESPFrontEnd
 
 struct GetLoad: Load {
-    private static let keyCount: Int = 100
+    fileprivate static let keyCount: Int = 100
 
     private let listener: Listener
-    private let answer: ByteBuffer = ByteBuffer(bytes: "$\(Sample.value.count)\r\n".utf8 + Sample.value + [13, 10])
+    fileprivate let answer: ByteBuffer = ByteBuffer(
+        bytes: "$\(Sample.value.count)\r\n".utf8 + Sample.value + [13, 10])
 
     init(_ cluster: VirtualCluster) {
         for number in 0..<Self.keyCount {
@@ -29,9 +30,8 @@ struct GetLoad: Load {
     func accept(_ channel: any Channel) throws { try listener.accept(channel) }
 
     func writeRequest(number: Int, round: Int, to bytes: inout ByteBuffer) {
-        bytes.writeStaticString("*2\r\n$3\r\nGET\r\n$16\r\n")
-        Sample.writeKey(number % Self.keyCount, to: &bytes)
-        bytes.writeStaticString("\r\n")
+        bytes.writeStaticString("*2\r\n$3\r\nGET\r\n")
+        bytes.writeKeyArgument(number % Self.keyCount)
     }
 
     func readAnswer(number: Int, round: Int, from bytes: inout ByteBuffer) -> Bool { bytes.read(expecting: answer) }
@@ -46,9 +46,9 @@ struct SetLoad: Load {
     func accept(_ channel: any Channel) throws { try listener.accept(channel) }
 
     func writeRequest(number: Int, round: Int, to bytes: inout ByteBuffer) {
-        bytes.writeStaticString("*3\r\n$3\r\nSET\r\n$16\r\n")
-        Sample.writeKey(number, to: &bytes)
-        bytes.writeStaticString("\r\n$100\r\n")
+        bytes.writeStaticString("*3\r\n$3\r\nSET\r\n")
+        bytes.writeKeyArgument(number)
+        bytes.writeStaticString("$100\r\n")
         bytes.writeBytes(Sample.value)
         bytes.writeStaticString("\r\n")
     }
@@ -56,7 +56,89 @@ struct SetLoad: Load {
     func readAnswer(number: Int, round: Int, from bytes: inout ByteBuffer) -> Bool { bytes.read(expecting: answer) }
 }
 
+/// A read of ten keys.
+struct MultipleGetLoad: Load {
+    private let single: GetLoad
+    private let answer: ByteBuffer
+
+    init(_ cluster: VirtualCluster) {
+        single = GetLoad(cluster)
+        answer = ByteBuffer(string: "*10\r\n" + String(repeating: String(buffer: single.answer), count: 10))
+    }
+
+    func accept(_ channel: any Channel) throws { try single.accept(channel) }
+
+    func writeRequest(number: Int, round: Int, to bytes: inout ByteBuffer) {
+        bytes.writeStaticString("*11\r\n$4\r\nMGET\r\n")
+        for place in 0..<10 { bytes.writeKeyArgument((number + 7 * place) % GetLoad.keyCount) }
+    }
+
+    func readAnswer(number: Int, round: Int, from bytes: inout ByteBuffer) -> Bool { bytes.read(expecting: answer) }
+}
+
+/// A transaction of ten puts.
+struct MultipleSetLoad: Load {
+    private let listener: Listener
+    private let answer: ByteBuffer = ByteBuffer(string: "+OK\r\n")
+
+    init(_ cluster: VirtualCluster) { listener = Listener(cluster) }
+
+    func accept(_ channel: any Channel) throws { try listener.accept(channel) }
+
+    func writeRequest(number: Int, round: Int, to bytes: inout ByteBuffer) {
+        bytes.writeStaticString("*21\r\n$4\r\nMSET\r\n")
+        for place in 0..<10 {
+            bytes.writeKeyArgument(10 * number + place)
+            bytes.writeStaticString("$100\r\n")
+            bytes.writeBytes(Sample.value)
+            bytes.writeStaticString("\r\n")
+        }
+    }
+
+    func readAnswer(number: Int, round: Int, from bytes: inout ByteBuffer) -> Bool { bytes.read(expecting: answer) }
+}
+
+/// A command that answers 1 for a new key: the bytes before that key, and those behind it.
+protocol CountingCommand {
+    static var start: StaticString { get }
+    static var end: StaticString { get }
+}
+
+enum Increment: CountingCommand {
+    static let start: StaticString = "*2\r\n$4\r\nINCR\r\n"
+    static let end: StaticString = ""
+}
+
+/// A transaction of one step that reads and writes.
+enum Append: CountingCommand {
+    static let start: StaticString = "*3\r\n$6\r\nAPPEND\r\n"
+    static let end: StaticString = "$1\r\nx\r\n"
+}
+
+struct CountingLoad<Command: CountingCommand>: Load {
+    private let listener: Listener
+    private let answer: ByteBuffer = ByteBuffer(string: ":1\r\n")
+
+    init(_ cluster: VirtualCluster) { listener = Listener(cluster) }
+
+    func accept(_ channel: any Channel) throws { try listener.accept(channel) }
+
+    func writeRequest(number: Int, round: Int, to bytes: inout ByteBuffer) {
+        bytes.writeStaticString(Command.start)
+        bytes.writeKeyArgument(number)
+        bytes.writeStaticString(Command.end)
+    }
+
+    func readAnswer(number: Int, round: Int, from bytes: inout ByteBuffer) -> Bool { bytes.read(expecting: answer) }
+}
+
 extension ByteBuffer {
+    fileprivate mutating func writeKeyArgument(_ number: Int) {
+        writeStaticString("$16\r\n")
+        Sample.writeKey(number, to: &self)
+        writeStaticString("\r\n")
+    }
+
     fileprivate mutating func read(expecting answer: ByteBuffer) -> Bool {
         guard self == answer else { fatalError("the answer is \(String(buffer: self))") }
         moveReaderIndex(to: writerIndex)

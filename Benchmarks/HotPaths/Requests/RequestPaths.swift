@@ -21,11 +21,20 @@ protocol Load {
 
 let requestPaths =
     paths("resp-get", GetLoad.self) + paths("resp-set", SetLoad.self) + paths("grpc-put", PutLoad.self)
-    + paths("kafka-produce", ProduceLoad.self)
+    + paths("kafka-produce", ProduceLoad.self) + commandPaths
+
+/// These share the way between the nodes with GET and SET, so one shape is enough.
+private let commandPaths: [HotPath] =
+    paths("resp-mget", MultipleGetLoad.self, shapes: [(1, 32), (3, 32)])
+    + paths("resp-mset", MultipleSetLoad.self, shapes: [(1, 32)])
+    + paths("resp-incr", CountingLoad<Increment>.self, shapes: [(1, 32)])
+    + paths("resp-append", CountingLoad<Append>.self, shapes: [(1, 32)])
 
 /// In a batch, each of 32 connections has a request in the same pass of the event loop.
-private func paths<Kind: Load & SendableMetatype>(_ name: String, _: Kind.Type) -> [HotPath] {
-    [(1, 1), (1, 32), (3, 1), (3, 32)].map { nodeCount, batchCount in
+private func paths<Kind: Load & SendableMetatype>(
+    _ name: String, _: Kind.Type, shapes: [(nodes: Int, batch: Int)] = [(1, 1), (1, 32), (3, 1), (3, 32)]
+) -> [HotPath] {
+    shapes.map { nodeCount, batchCount in
         let name = (nodeCount == 1 ? "" : "three-") + name + (batchCount == 1 ? "" : "-\(batchCount)")
         return HotPath(name: name, count: batchCount == 1 ? 400 : 50 * batchCount) {
             let cluster = try VirtualCluster(nodeCount: nodeCount, isServer: true)
