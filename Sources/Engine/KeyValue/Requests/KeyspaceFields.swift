@@ -43,7 +43,8 @@ struct KeyspaceFieldWriter {
 struct KeyspaceFieldReader {
     struct Malformed: Error {}
 
-    private var rest: ArraySlice<UInt8>
+    /// Unsafe: a reader lives only during the call that has lent these bytes.
+    private var rest: UnsafeRawBufferPointer
     /// The comparisons, steps or results that may still follow. They take far more space in memory than in their
     /// encoding.
     private var partsLeft: Int = KeyspaceLimits.stepsMax
@@ -52,31 +53,43 @@ struct KeyspaceFieldReader {
     static func whole<Value>(
         _ bytes: ArraySlice<UInt8>, _ body: (inout KeyspaceFieldReader) throws -> Value
     ) -> Value? {
-        var reader = KeyspaceFieldReader(bytes)
-        guard let value = try? body(&reader), reader.rest.isEmpty else { return nil }
-        return value
+        beginning(of: bytes) { reader in
+            let value = try body(&reader)
+            guard reader.rest.isEmpty else { throw Malformed() }
+            return value
+        }
     }
 
     /// Returns the value that `body` reads from the first bytes; nil if it fails.
     static func beginning<Value>(
         of bytes: ArraySlice<UInt8>, _ body: (inout KeyspaceFieldReader) throws -> Value
     ) -> Value? {
-        var reader = KeyspaceFieldReader(bytes)
-        return try? body(&reader)
+        try? bytes.withUnsafeBytes { bytes in
+            var reader = KeyspaceFieldReader(bytes)
+            return try body(&reader)
+        }
     }
 
-    private init(_ bytes: ArraySlice<UInt8>) { rest = bytes }
+    private init(_ bytes: UnsafeRawBufferPointer) { rest = bytes }
 
     /// Reads all that is left, if it is exactly these bytes.
     mutating func takeRest(if bytes: [UInt8]) -> Bool {
         guard rest.count == bytes.count, rest.elementsEqual(bytes) else { return false }
-        rest = []
+        _ = take(rest.count)
         return true
     }
 
+    /// `count` must not exceed what is left.
+    @inline(__always)  // runs for each byte
+    private mutating func take(_ count: Int) -> UnsafeRawBufferPointer {
+        defer { rest = UnsafeRawBufferPointer(start: rest.baseAddress?.advanced(by: count), count: rest.count - count) }
+        return UnsafeRawBufferPointer(start: rest.baseAddress, count: count)
+    }
+
+    @inline(__always)  // runs for each byte
     private mutating func byte() throws -> UInt8 {
-        guard let value = rest.popFirst() else { throw Malformed() }
-        return value
+        guard !rest.isEmpty else { throw Malformed() }
+        return take(1)[0]
     }
 
     mutating func flag() throws -> Bool {
@@ -110,8 +123,7 @@ struct KeyspaceFieldReader {
 
     mutating func string() throws -> [UInt8] {
         let count = try length()
-        defer { rest = rest.dropFirst(count) }
-        return Array(rest.prefix(count))
+        return Array(take(count))
     }
 
     mutating func optional<Value>(_ read: (inout KeyspaceFieldReader) throws -> Value) throws -> Value? {
@@ -119,8 +131,12 @@ struct KeyspaceFieldReader {
     }
 
     mutating func list<Value>(_ read: (inout KeyspaceFieldReader) throws -> Value) throws -> [Value] {
+        let count = try length()
+        guard count > 0 else { return [] }
         var values: [Value] = []
-        for _ in 0..<(try length()) { values.append(try read(&self)) }
+        // The count is not trusted, and a value is much larger than its encoding.
+        values.reserveCapacity(min(count, 128))
+        for _ in 0..<count { values.append(try read(&self)) }
         return values
     }
 

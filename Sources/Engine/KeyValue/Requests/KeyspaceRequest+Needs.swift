@@ -173,14 +173,23 @@ extension KeyTransaction {
     fileprivate func contains(
         comparison: (KeyComparison) -> Bool = { _ in false }, step: (TransactionStep) -> Bool
     ) -> Bool {
-        if comparisons.contains(where: comparison) { return true }
-        for index in 0..<success.count + failure.count {
-            let own = (index < success.count ? success[index] : failure[index - success.count]).bare
-            if case .transaction(let nested) = own {
-                if nested.contains(comparison: comparison, step: step) { return true }
-            } else if step(own) {
-                return true
-            }
+        comparisons.contains(where: comparison) || Self.contains(success, comparison: comparison, step: step)
+            || Self.contains(failure, comparison: comparison, step: step)
+    }
+
+    /// A request is searched several times on its way, so this copies only the steps that hold others.
+    private static func contains(
+        _ steps: [TransactionStep], comparison: (KeyComparison) -> Bool, step: (TransactionStep) -> Bool
+    ) -> Bool {
+        let steps = steps.span
+        for index in steps.indices {
+            let isFound =
+                switch steps[index] {
+                case .transaction(let nested): nested.contains(comparison: comparison, step: step)
+                case .inDatabase(_, let inner): contains([inner], comparison: comparison, step: step)
+                default: step(steps[index])
+                }
+            if isFound { return true }
         }
         return false
     }
@@ -234,7 +243,9 @@ extension RangeQuery {
 extension KeyPut {
     /// Whether the put needs nothing of the record that it replaces.
     var isBlind: Bool {
-        condition == .always && !returnsPrevious && value != nil && lease != nil && expiry != .unchanged
+        guard case .always = condition, !returnsPrevious, lease != nil, case .some = value else { return false }
+        if case .unchanged = expiry { return false }
+        return true
     }
 }
 
