@@ -244,14 +244,15 @@ extension KeyValueCommand {
 extension KeyValueCommand.Action {
     /// The write must be within ``KeyValueLimits``.
     fileprivate init(_ write: KeyValueWrite) {
-        var batch = WriteBatch()
         switch write {
         case .increment(let key, let amount): self = .increment(key: key, by: amount)
         case .deleteCounting(let keys): self = .deleteCounting(keys: keys)
         case .put(let key, let value):
+            var batch = WriteBatch()
             batch.putRow(key: key, value: value)
             self = .write(batch)
         case .delete(let key):
+            var batch = WriteBatch()
             batch.deleteRow(key: key)
             self = .write(batch)
         }

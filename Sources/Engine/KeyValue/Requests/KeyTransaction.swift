@@ -5,9 +5,13 @@ package import Cluster
 
 /// Comparisons, and the steps to run if all of them hold and if not.
 package struct KeyTransaction: Hashable, Sendable {
-    package var comparisons: [KeyComparison]
-    package var success: [TransactionStep]
-    package var failure: [TransactionStep]
+    package let comparisons: [KeyComparison]
+    package let success: [TransactionStep]
+    package let failure: [TransactionStep]
+    /// Those of both lists. A comparison reads.
+    package let traits: StepTraits
+    /// An upper bound of the encoded size of the comparisons and steps.
+    let byteCount: Int
     /// Whether the comparisons of a nested transaction see the steps before it, as a command in Redis's MULTI does.
     /// Otherwise they are judged together with those of the enclosing transaction, as in etcd.
     package var seesEarlierSteps: Bool
@@ -25,6 +29,7 @@ package struct KeyTransaction: Hashable, Sendable {
         self.success = success
         self.failure = failure
         self.seesEarlierSteps = seesEarlierSteps
+        (traits, byteCount) = Self.summary(of: comparisons, success, failure)
     }
 }
 

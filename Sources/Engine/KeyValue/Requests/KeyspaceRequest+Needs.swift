@@ -12,8 +12,7 @@ extension KeyspaceRequest {
     /// Whether the request has to go through the log.
     package var canWrite: Bool {
         switch self {
-        case .transaction(let transaction):
-            transaction.reservation != nil || transaction.contains(step: { $0.canWrite })
+        case .transaction(let transaction): transaction.reservation != nil || transaction.traits.contains(.writes)
         case .describeLease, .listLeases: false
         case .grantLease, .renewLease, .revokeLease, .compact, .setHistory: true
         }
@@ -59,7 +58,7 @@ extension KeyspaceRequest {
             let shortfall = transaction.shortfall(succeeded, results)
         else { return .success(answer) }
         let ran = KeyTransaction(then: succeeded ? transaction.success : transaction.failure)
-        guard ran.contains(step: { $0.canWrite }) else {
+        guard ran.traits.contains(.writes) else {
             let refusal = KeyspaceRefusal.tooLarge("\(shortfall); give it a limit")
             return .success(KeyspaceAnswer(revision: answer.revision, now: answer.now, outcome: .refused(refusal)))
         }
@@ -90,27 +89,19 @@ extension KeyspaceRequest {
     /// Whether the request may delete all keys at once.
     var mayDeleteAll: Bool {
         guard case .transaction(let transaction) = self else { return false }
-        return transaction.contains(step: { step in
-            switch step {
-            case .deleteAll, .deleteEveryDatabase: true
-            default: false
-            }
-        })
+        return transaction.traits.contains(.deletesAll)
     }
 
     /// False for a transaction of blind puts, which reads nothing while history is off.
     package var readsStore: Bool {
         guard case .transaction(let transaction) = self else { return true }
-        return transaction.contains(comparison: { _ in true }) { step in
-            guard case .put(let put) = step else { return true }
-            return !put.isBlind || put.lease != 0
-        }
+        return transaction.traits.contains(.reads)
     }
 
     /// Whether the request stores nothing new, so that a node with a full disk may accept it.
     package var onlyDeletes: Bool {
         switch self {
-        case .transaction(let transaction): !transaction.contains(step: { $0.canWrite && !$0.isDelete })
+        case .transaction(let transaction): !transaction.traits.contains(.stores)
         case .revokeLease, .compact, .describeLease, .listLeases: true
         case .setHistory(let isOn): !isOn
         case .grantLease, .renewLease: false
@@ -150,7 +141,7 @@ extension KeyTransaction {
     /// The transaction, to be applied whole or not at all. It needs no mark if no step can fail or be cut short.
     package var whole: KeyTransaction {
         var transaction = self
-        transaction.isWhole = contains(step: { $0.mayFallShort })
+        transaction.isWhole = traits.contains(.fallsShort)
         return transaction
     }
 
@@ -173,23 +164,14 @@ extension KeyTransaction {
     fileprivate func contains(
         comparison: (KeyComparison) -> Bool = { _ in false }, step: (TransactionStep) -> Bool
     ) -> Bool {
-        comparisons.contains(where: comparison) || Self.contains(success, comparison: comparison, step: step)
-            || Self.contains(failure, comparison: comparison, step: step)
-    }
-
-    /// A request is searched several times on its way, so this copies only the steps that hold others.
-    private static func contains(
-        _ steps: [TransactionStep], comparison: (KeyComparison) -> Bool, step: (TransactionStep) -> Bool
-    ) -> Bool {
-        let steps = steps.span
-        for index in steps.indices {
-            let isFound =
-                switch steps[index] {
-                case .transaction(let nested): nested.contains(comparison: comparison, step: step)
-                case .inDatabase(_, let inner): contains([inner], comparison: comparison, step: step)
-                default: step(steps[index])
-                }
-            if isFound { return true }
+        if comparisons.contains(where: comparison) { return true }
+        for index in 0..<success.count + failure.count {
+            let own = (index < success.count ? success[index] : failure[index - success.count]).bare
+            if case .transaction(let nested) = own {
+                if nested.contains(comparison: comparison, step: step) { return true }
+            } else if step(own) {
+                return true
+            }
         }
         return false
     }
@@ -200,15 +182,18 @@ extension KeyTransaction {
         for step in failure { step.addAccesses(to: &accesses) }
     }
 
-    fileprivate var byteCount: Int {
+    static func summary(
+        of comparisons: [KeyComparison], _ success: [TransactionStep], _ failure: [TransactionStep]
+    ) -> (traits: StepTraits, byteCount: Int) {
+        var traits: StepTraits = comparisons.isEmpty ? StepTraits(rawValue: 0) : .reads
         var total: Int = (comparisons.count + success.count + failure.count) * KeyspaceRequest.fieldBytesMax
         for comparison in comparisons {
             total += comparison.range.byteCount
             if case .value(let value) = comparison.target { total += value.count }
         }
-        for step in success { total += step.byteCount }
-        for step in failure { total += step.byteCount }
-        return total
+        for step in success { (traits, total) = (traits.union(step.traits), total + step.byteCount) }
+        for step in failure { (traits, total) = (traits.union(step.traits), total + step.byteCount) }
+        return (traits, total)
     }
 }
 
@@ -250,42 +235,6 @@ extension KeyPut {
 }
 
 extension TransactionStep {
-    /// Whether the step's result may be much larger than the step.
-    package var returnsValues: Bool {
-        switch self {
-        case .range(let query):
-            query.part != .length && (query.range.isSpan ? query.content != .count : query.content == .records)
-        case .put(let put): put.returnsPrevious
-        case .delete(_, _, let returnsPrevious): returnsPrevious
-        case .transaction(let nested): nested.contains(step: { $0.returnsValues })
-        case .inDatabase(_, let step): step.returnsValues
-        default: false
-        }
-    }
-
-    fileprivate var canWrite: Bool {
-        switch self {
-        case .range, .anyKey: false
-        default: true
-        }
-    }
-
-    /// Whether the step may fail, or return fewer records than it asks for.
-    fileprivate var mayFallShort: Bool {
-        switch self {
-        case .range(let query): query.range.isSpan && query.content != .count
-        case .put(let put): if case .after = put.expiry { true } else { false }
-        default: !isDelete
-        }
-    }
-
-    fileprivate var isDelete: Bool {
-        switch self {
-        case .delete, .deleteAll, .deleteEveryDatabase: true
-        default: false
-        }
-    }
-
     fileprivate var needsOrder: Bool {
         switch self {
         // Either engine can count all its keys.

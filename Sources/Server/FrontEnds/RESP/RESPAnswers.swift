@@ -28,7 +28,7 @@ struct RESPAnswers {
     private var output = ByteBuffer()
     /// The requests in flight that write and return values.
     private var writesWithValues: Int = 0
-    /// The tag of the last plan that ``RESPPlan/mayInflate``.
+    /// The tag of the last plan that may make a value much larger than itself.
     private var inflatingTag: UInt64?
     /// A barrier is in flight; no further request may start.
     private var isBlocked: Bool = false
@@ -67,9 +67,8 @@ struct RESPAnswers {
         inflatingTag.map { $0 >= queue.oldest } == true || inFlightBytes > inFlight * RESPLimits.smallRequestBytesMax
     }
 
-    /// Whether a plan's answer may be much larger than its request. In a pipeline, the stored values tell that.
+    /// Whether the values that a plan returns may be large. In a pipeline, the stored values tell that.
     func mayBeLarge(_ plan: RESPPlan, in store: @autoclosure () -> (any KeyValueBatchService)?) -> Bool {
-        guard plan.returnsValues else { return false }
         guard inFlight > 0, !mayInflate, !budget.isHalfSpent, let bytes = store().flatMap(plan.valueBytes)
         else { return true }
         return bytes > MemoryBudget.smallBytesMax
@@ -95,15 +94,15 @@ struct RESPAnswers {
     }
 
     /// Reserves the place of a plan's answer, and returns its tag.
-    mutating func expect(_ plan: RESPPlan, bytes: Int, isWriteWithValues: Bool, isRead: Bool = false) -> UInt64 {
+    mutating func expect(_ plan: RESPPlan, bytes: Int, isWriteWithValues: Bool, traits: StepTraits) -> UInt64 {
         isBlocked = plan.isBarrier
         unusualCount += 1
         if isWriteWithValues { writesWithValues += 1 }
-        if !isRead, plan.mayInflate { inflatingTag = queue.next }
+        if traits.contains(.inflates) { inflatingTag = queue.next }
         return queue.expect(
             Expected(
                 isBarrier: plan.isBarrier, isWriteWithValues: isWriteWithValues, hasScripts: !plan.scripts.isEmpty,
-                isRead: isRead, reply: plan.reply), bytes: bytes)
+                isRead: !traits.contains(.writes), reply: plan.reply), bytes: bytes)
     }
 
     /// Adds an answer that needs no store.

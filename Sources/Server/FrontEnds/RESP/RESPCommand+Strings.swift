@@ -166,12 +166,12 @@ extension RESPCommand {
 
     private static func setSeveral(_ parser: RESPParser, onlyIfAllAreMissing: Bool) -> RESPRequest {
         guard parser.argumentCount % 2 == 1 else { return .reply(.wrongArity(parser.text(0).lowercased())) }
-        let puts = stride(from: 1, to: parser.argumentCount, by: 2).map {
-            KeyPut(key: parser.argument($0), value: parser.argument($0 + 1))
+        let places = 0..<parser.argumentCount / 2
+        let steps: [TransactionStep] = places.map {
+            .put(KeyPut(key: parser.argument(2 * $0 + 1), value: parser.argument(2 * $0 + 2)))
         }
-        let steps: [TransactionStep] = puts.map { .put($0) }
         guard onlyIfAllAreMissing else { return .plan(RESPPlan(steps: steps) { _ in .ok }) }
-        let missing = puts.map { KeyComparison(.key($0.key), .equal, .modRevision(0)) }
+        let missing = places.map { KeyComparison(.key(parser.argument(2 * $0 + 1)), .equal, .modRevision(0)) }
         return .plan(.number(.transaction(KeyTransaction(if: missing, then: steps, seesEarlierSteps: true))))
     }
 

@@ -328,13 +328,14 @@ extension RESPConnection {
             reply(plan.reply(RESPPlan.Outcome()))
             return true
         }
-        let request = plan.request
-        let isWrite = request.canWrite
-        guard enter(isWrite || amongWrites ? .writing : .reading) else { return false }
-        let isWriteWithValues = phase == .writing && answers.mayBeLarge(plan, in: requests.store)
+        let whole = plan.transaction
+        let (request, traits) = (KeyspaceRequest.transaction(whole), whole.traits)
+        guard enter(traits.contains(.writes) || amongWrites ? .writing : .reading) else { return false }
+        let isWriteWithValues =
+            phase == .writing && traits.contains(.returnsValues) && answers.mayBeLarge(plan, in: requests.store)
         guard !isWriteWithValues || answers.allowsWriteWithValues else { return false }
         let bytes = request.byteCount
-        let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues, isRead: !isWrite)
+        let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues, traits: traits)
         let ticket = keyRequest(tag, operations.keys.of(request), bytes: bytes)
         if amongWrites {
             requests.submitAmongWrites(request, ticket)
@@ -356,7 +357,7 @@ extension RESPConnection {
             comparisons: plan.comparisons, steps: plan.steps, scripts: plan.scripts, caller: access.caller,
             version: answers.version)
         let bytes = plan.scripts.reduce(plan.needsStore ? plan.request.byteCount : 0) { $0 + $1.call.byteCount }
-        let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: true)
+        let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: true, traits: .writes)
         unsentScripts.append(ScriptGroup.Member(job: job, tag: tag, receivedBytes: bytes))
         return true
     }

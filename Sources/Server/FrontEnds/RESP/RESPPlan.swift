@@ -65,7 +65,8 @@ struct RESPPlan {
     }
 
     var needsStore: Bool { !steps.isEmpty || !comparisons.isEmpty }
-    var request: KeyspaceRequest { .transaction(KeyTransaction(if: comparisons, then: steps)) }
+    var transaction: KeyTransaction { KeyTransaction(if: comparisons, then: steps) }
+    var request: KeyspaceRequest { .transaction(transaction) }
 
     /// The plan of a connection that has selected a database.
     func inside(_ database: KeyDatabase) -> RESPPlan {
@@ -73,19 +74,6 @@ struct RESPPlan {
         var plan = self
         (plan.steps, plan.hasDatabases) = (steps.map { $0.inside(database) }, true)
         return plan
-    }
-
-    /// Whether the answer may be much larger than the request.
-    var returnsValues: Bool { steps.contains(where: \.returnsValues) }
-
-    /// Whether a value may become much larger than the request.
-    var mayInflate: Bool {
-        steps.contains { step in
-            switch step.bare {
-            case .overwrite, .copy, .copyToDatabase: true
-            default: false
-            }
-        }
     }
 
     /// The bytes that the values which it reads or returns have now; nil unless a few keys in memory tell that.

@@ -28,16 +28,16 @@ struct TxnReader {
         guard depth <= KeyspaceLimits.depthMax else { throw EtcdError.tooManyOperations }
         let entriesLeft = entriesMax - (try longestList(of: message, atMost: entriesMax))
         var fields = message
-        var whole = KeyTransaction(then: [])
+        var (comparisons, success, failure): ([KeyComparison], [TransactionStep], [TransactionStep]) = ([], [], [])
         while let field = try fields.nextField() {
             switch field {
-            case 1: whole.comparisons.append(try KeyComparison(try fields.message()))
-            case 2: whole.success.append(try step(try fields.message(), depth: depth, entriesMax: entriesLeft))
-            case 3: whole.failure.append(try step(try fields.message(), depth: depth, entriesMax: entriesLeft))
+            case 1: comparisons.append(try KeyComparison(try fields.message()))
+            case 2: success.append(try step(try fields.message(), depth: depth, entriesMax: entriesLeft))
+            case 3: failure.append(try step(try fields.message(), depth: depth, entriesMax: entriesLeft))
             default: break
             }
         }
-        return whole
+        return KeyTransaction(if: comparisons, then: success, else: failure)
     }
 
     private mutating func longestList(of message: RequestFields, atMost limit: Int) throws(RPCError) -> Int {

@@ -163,8 +163,8 @@ extension KeyTransaction {
     /// Whether the answer may be much larger than the request. The usual compare-and-put, which reads its one key if it
     /// fails, does not count.
     fileprivate var returnsValues: Bool {
-        if success.contains(where: \.returnsValues) { return true }
-        if failure.count == 1, case .range(let query) = failure[0].bare, case .key = query.range { return false }
-        return failure.contains(where: \.returnsValues)
+        guard traits.contains(.returnsValues) else { return false }
+        guard failure.count == 1, case .range(let query) = failure[0].bare, case .key = query.range else { return true }
+        return success.contains { $0.traits.contains(.returnsValues) }
     }
 }
