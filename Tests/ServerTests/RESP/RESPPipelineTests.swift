@@ -57,6 +57,17 @@ import Testing
         #expect(found.answers.hasSuffix(":20 :100000") && redis.store.readsServedAtOnce == 20)
     }
 
+    @Test func scriptsThatArriveTogetherShareOneProposal() throws {
+        let redis = try SteppedRedis()
+        try redis.ask("SETNX k 0")
+        // Opening a connection runs the loop.
+        for number in 0..<8 { try redis.ask("PING", on: number) }
+        let script = SteppedRedis.encode(["EVAL", "return redis.call('INCR', KEYS[1])", "1", "k"])
+        for number in 0..<8 { try redis.send(script, on: number) }
+        #expect(try (0..<8).map { try redis.receive(on: $0) } == (1...8).map { ":\($0)\r\n" })
+        #expect(redis.store.proposals == 2)
+    }
+
     @Test func aReadWhoseEntryIsLostMayBeRepeated() throws {
         let redis = try SteppedRedis()
         try redis.ask("SETNX k 0")

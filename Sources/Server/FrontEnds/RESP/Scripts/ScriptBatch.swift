@@ -18,6 +18,8 @@ final class ScriptBatch {
     private var groups: [ScriptGroup]
     /// The scheduler's queue that waits for this batch.
     private var queue: Int?
+    /// How many more scripts may join. None may once it has begun.
+    private var scriptsLeft: Int
     /// Only the first script is attempted, because several together exceeded the stage's limits.
     private var isOneByOne: Bool = false
     /// The local store has every write that was answered before these scripts arrived.
@@ -37,10 +39,20 @@ final class ScriptBatch {
 
     init(_ groups: [ScriptGroup], queue: Int?, of scheduler: ScriptScheduler) {
         (self.groups, self.queue, self.scheduler) = (groups, queue, scheduler)
+        scriptsLeft = groups.reduce(ScriptLimits.batchMax) { $0 - $1.members.count }
+    }
+
+    /// Takes scripts that arrive before it begins, so that they share its write. Returns false if they have to wait.
+    func take(_ group: ScriptGroup) -> Bool {
+        guard scriptsLeft > 0, group.caller.user == groups[0].caller.user else { return false }
+        scriptsLeft -= group.members.count
+        groups.append(group)
+        return true
     }
 
     /// Begins with the first scripts that have no answer.
     func begin() {
+        scriptsLeft = 0
         (stage, conflicts, now, deadline) = (.inline, 0, nil, MonotonicClock.now() + Self.timeout)
         guard groups[0].caller.user != nil else {
             isConfirmed = isConfirmed || scheduler.requests.store?.confirmAtOnce(.linearizable) == true

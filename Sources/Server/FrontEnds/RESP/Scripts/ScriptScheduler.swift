@@ -43,8 +43,8 @@ final class ScriptScheduler {
     let requests: KeyDispatcher
     let metrics: OperationMetrics
     private let loop: any EventLoop
-    /// Has an entry while a batch of that queue is under way: the batch's keys, and the scripts that wait for it.
-    private var queues: [Int: (keys: [Int], waiting: [ScriptGroup])] = [:]
+    /// Has an entry while a batch of that queue is under way: the batch, its keys, and the scripts that wait for it.
+    private var queues: [Int: (batch: ScriptBatch, keys: [Int], waiting: [ScriptGroup])] = [:]
     private var queueOfKey: [Int: Int] = [:]
     private var newestQueue: Int = 0
     private var due: [ScriptBatch] = []
@@ -59,7 +59,14 @@ final class ScriptScheduler {
         guard !keys.isEmpty else { return start(ScriptBatch([group], queue: nil, of: self)) }
         for key in keys {
             guard let queue = queueOfKey[key], let place = queues.index(forKey: queue) else { continue }
-            return queues.values[place].waiting.append(group)
+            guard queues.values[place].waiting.isEmpty, queues.values[place].batch.take(group) else {
+                return queues.values[place].waiting.append(group)
+            }
+            for key in keys where queueOfKey[key] == nil {
+                queueOfKey[key] = queue
+                queues.values[place].keys.append(key)
+            }
+            return
         }
         start([group], on: keys, before: [])
     }
@@ -67,13 +74,14 @@ final class ScriptScheduler {
     private func start(_ groups: [ScriptGroup], on keys: [Int], before waiting: [ScriptGroup]) {
         newestQueue &+= 1
         for key in keys where queueOfKey[key] == nil { queueOfKey[key] = newestQueue }
-        queues[newestQueue] = (keys, waiting)
-        start(ScriptBatch(groups, queue: newestQueue, of: self))
+        let batch = ScriptBatch(groups, queue: newestQueue, of: self)
+        queues[newestQueue] = (batch, keys, waiting)
+        start(batch)
     }
 
     /// Lets the next batch of a queue begin. It holds the groups of one user, who proposes their writes.
     func release(_ queue: Int) {
-        guard var (keys, waiting) = queues.removeValue(forKey: queue) else { return }
+        guard var (_, keys, waiting) = queues.removeValue(forKey: queue) else { return }
         for key in keys where queueOfKey[key] == queue { queueOfKey[key] = nil }
         guard !waiting.isEmpty else { return }
         let now = MonotonicClock.now()
