@@ -4,7 +4,7 @@
 public struct StoreMemory: Sendable, Hashable {
     /// The total memory budget; nil for the hash log, whose index grows with the number of keys.
     public var budgetBytes: Int?
-    /// The resident parts of memtables and their hash indexes, or the index of all keys.
+    /// Filled parts of memtables and their hash indexes, or the index of all keys.
     public var tableBytes = 0
     /// Cached blocks with their slots.
     public var cacheBytes = 0

@@ -244,6 +244,7 @@ struct KeyDigest: Hashable {
         value = hasher.finalize()
     }
 
+    // swift-format-ignore: NoLeadingUnderscores
     func _rawHashValue(seed: Int) -> Int { value }
 }
 

@@ -10,11 +10,9 @@ final class MemTable: Sendable {
     private let walks: SkipListWalks = SkipListWalks()
 
     /// - Parameter hasIndex: see ``LSMOptions/memtableHashIndex``.
-    init(
-        capacity: Int, source: PageSource, seed: UInt64, hasIndex: Bool = false, spare: SpareRegion? = nil
-    ) throws(StorageError) {
+    init(capacity: Int, source: PageSource, seed: UInt64, hasIndex: Bool = false) throws(StorageError) {
         do throws(MemoryError) {
-            list = try SkipList(capacity: capacity, source: source.serving(.memtable), seed: seed, spare: spare)
+            list = try SkipList(capacity: capacity, source: source.serving(.memtable), seed: seed)
             index = try MemTableIndex(
                 memtableBytes: hasIndex ? capacity : nil, source: source.serving(.memtableIndex))
         } catch {
@@ -130,9 +128,6 @@ final class MemTable: Sendable {
         if index.isOn { index.insert(key, hash: hash, node: node, in: list) }
         return true
     }
-
-    /// The memory of the skip list, with the pages that are ready for its next entries.
-    var residentBytes: Int { max(list.usedBytes, list.arena.residentBytes) }
 
     /// Bytes of the hash index. Read it only after the memtable is sealed.
     var indexBytes: Int { index.memoryBytes }
