@@ -80,6 +80,7 @@ final class Diagnosis: HostPart {
     /// Has a replica's files checked, because a read has failed.
     func suspect(_ group: Group, because reason: String) {
         self[group].error = (reason, now)
+        group.evidence.noteFailedRead(now: now)
         guard !self[group].isOpen, group.damage == nil, self[group].trim == nil else { return }
         self[group].isOpen = true
         group.evidence.doubt(now: now)

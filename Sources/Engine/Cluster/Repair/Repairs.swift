@@ -187,6 +187,9 @@ final class Repairs: HostPart {
         // Peers answer for a while before the operator is called. Without them, an error gets that time to pass.
         let isCertain = group.evidence.hasWrongBytes || group.isDivergent
         if peers.isEmpty || group.id == .controller, !isCertain, !self[group.id].isOverdue(now: now) { return }
+        let isWhole = !group.isDivergent && group.evidence.isWhole(since: 0)
+        // The mark on whole files ends by itself once the reads work again.
+        if isWhole, now >= group.evidence.lastFailedRead + RepairCase.operatorDelay { return }
         var remedy: Remedy? =
             if peers.isEmpty {
                 self[group.id].dueRemedy(.acceptLoss, now: now)
@@ -196,7 +199,7 @@ final class Repairs: HostPart {
                 self[group.id].dueRemedy(peers: peers, lastResort: .recover, now: now)
             }
         var state = peers.isEmpty ? "it is damaged, and no other replica has it" : "it is damaged on this node"
-        if remedy != nil, !group.isDivergent, group.evidence.isWhole(since: 0) {
+        if remedy != nil, isWhole {
             // No loss is advised while the device holds whole files.
             (remedy, state) = (.restart, "its files are whole, yet its reads keep failing; check the disk")
         }

@@ -23,6 +23,8 @@ struct ReplicaEvidence {
     private(set) var nextCheck: UInt64 = 0
     /// Whether the last pass has found altered or missing files. Any other failure may pass.
     private(set) var hasWrongBytes: Bool = false
+    /// When a read for a client or a peer last failed.
+    private(set) var lastFailedRead: UInt64 = 0
     private var askers: [Asker] = []
     private var reservation: (peer: NodeID, until: UInt64)?
 
@@ -34,6 +36,8 @@ struct ReplicaEvidence {
     mutating func noteWhole(since began: UInt64) { wholeSince = max(began, wholeSince ?? 0) }
 
     mutating func doubt(now: UInt64) { (wholeSince, doubtedAt) = (nil, now) }
+
+    mutating func noteFailedRead(now: UInt64) { lastFailedRead = now }
 
     mutating func note(hasWrongBytes: Bool) { self.hasWrongBytes = hasWrongBytes }
 
