@@ -21,6 +21,8 @@ final class WholeClusterRun {
     static let progressTime: UInt64 = 20 * SimulatedTime.second
     /// The time in which a repaired cluster must be whole.
     static let healingTime: UInt64 = 60 * SimulatedTime.second
+    /// The time for two rounds of the scrub, which rests between them for ten times as long as a round takes.
+    static let scrubTime: UInt64 = 180 * SimulatedTime.second
     /// Nodes wait about this long before they ask a person, which counts towards neither time.
     static let decisionTime: UInt64 = 12 * SimulatedTime.second
 
@@ -202,10 +204,12 @@ final class WholeClusterRun {
         return false
     }
 
-    /// Waits until `flaw` finds none. Returns false, and notes the last one, if it still does after the healing time.
-    private func demand(_ promise: String, _ flaw: () throws -> String?) throws -> Bool {
+    /// Waits until `flaw` finds none. Returns false, and notes the last one, if it still does after `time`.
+    private func demand(_ promise: String, within time: UInt64 = healingTime, _ flaw: () throws -> String?) throws
+        -> Bool
+    {
         var (last, nextLook): (String?, UInt64) = (nil, 0)
-        let isKept = try run(for: Self.healingTime, probes: false) {
+        let isKept = try run(for: time, probes: false) {
             try keeper.advance(continues: true, begins: false)
             guard world.now >= nextLook else { return false }
             last = try flaw()
@@ -224,15 +228,18 @@ final class WholeClusterRun {
         // The pass under way may have begun before the damage. A restart counts from 0 again.
         let begun = site.servers.filter { nemesis.damaged.contains($0.id) }.map { ($0, $0.node.epoch, $0.scrubPasses) }
         let repaired = world.now
-        return try demand("each node serves again") {
-            // The operator may have replaced one meanwhile.
-            let unread = begun.filter { each in site.servers.contains { $0 === each.0 } }.first {
-                $0.scrubPasses < ($0.node.epoch == $1 ? $2 + 2 : 1) && !$0.hasReadAllReplicas(since: repaired)
-            }
-            guard keeper.isIdle else { return "a node is not replaced" }
-            return judge.outage ?? judge.leaderless ?? judge.move
-                ?? unread.map { "the scrub of \($0.0.name) does not end" }
+        let outage = { [keeper] in
+            keeper.isIdle ? judge.outage ?? judge.leaderless ?? judge.move : "a node is not replaced"
         }
+        guard try demand("each node serves again", outage) else { return false }
+        let isRead = try demand("the scrub reads each damaged node", within: Self.scrubTime) {
+            // The operator may have replaced one meanwhile.
+            begun.filter { each in site.servers.contains { $0 === each.0 } }.first {
+                $0.scrubPasses < ($0.node.epoch == $1 ? $2 + 2 : 1) && !$0.hasReadAllReplicas(since: repaired)
+            }.map { "that of \($0.0.name) does not end" }
+        }
+        // The scrub may have found damage that is still being repaired.
+        return try isRead && demand("each node serves again", outage)
     }
 
     private func demandWholeReplicas() throws -> Bool {
