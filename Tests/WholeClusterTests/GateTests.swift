@@ -142,7 +142,7 @@ private let second = SimulatedTime.second
     @Test func readsThatKeepFailingOnWholeFilesNeverAskForALoss() throws {
         let cluster = try filled(seed: 3, size: 1)
         let node = cluster.nodes[0]
-        for number in 0..<7 {
+        for number in 0..<8 {
             node.fileSystem.failReads(1, pathSuffixes: Self.storeFiles)
             _ = try read(key: 20 * number, at: node)
             cluster.world.run(for: 5 * second)
@@ -167,7 +167,7 @@ private let second = SimulatedTime.second
         let cluster = try filled(seed: 3, size: 1)
         let node = cluster.nodes[0]
         func asksForRestart() -> Bool { node.advice.drain().contains { $0.message.remedy == .restart } }
-        for number in 0..<7 {
+        for number in 0..<8 {
             node.fileSystem.failReads(1, pathSuffixes: Self.storeFiles)
             _ = try read(key: 20 * number, at: node)
             cluster.world.run(for: 5 * second)

@@ -128,6 +128,11 @@ struct RepairCase {
     /// Whether nobody has helped for so long that the operator is due.
     func isOverdue(now: UInt64) -> Bool { now >= lastHelp + Self.operatorDelay }
 
+    /// Whether a failure is recent, and came when the operator was due already.
+    func isDue(afterFailureAt time: UInt64, now: UInt64) -> Bool {
+        isOverdue(now: time) && now < time + Self.operatorDelay
+    }
+
     /// Returns the remedy, unless the operator was called a moment ago.
     mutating func dueRemedy(_ remedy: Remedy, now: UInt64) -> Remedy? {
         guard now >= nextAdvice else { return nil }

@@ -188,8 +188,8 @@ final class Repairs: HostPart {
         let isCertain = group.evidence.hasWrongBytes || group.isDivergent
         if peers.isEmpty || group.id == .controller, !isCertain, !self[group.id].isOverdue(now: now) { return }
         let isWhole = !group.isDivergent && group.evidence.isWhole(since: 0)
-        // The mark on whole files ends by itself once the reads work again.
-        if isWhole, now >= group.evidence.lastFailedRead + RepairCase.operatorDelay { return }
+        // The mark on whole files ends by itself, so only a read that fails after the wait needs a person.
+        if isWhole, !self[group.id].isDue(afterFailureAt: group.evidence.lastFailedRead, now: now) { return }
         var remedy: Remedy? =
             if peers.isEmpty {
                 self[group.id].dueRemedy(.acceptLoss, now: now)
