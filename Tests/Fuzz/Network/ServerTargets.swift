@@ -40,7 +40,7 @@ func serverTargets() -> [FuzzTarget] {
         FuzzTarget(name: "resp-numbers") { mutator in
             var text = Array("\(mutator.chance(1, in: 2) ? Int64(bitPattern: mutator.next()) : .min)".utf8)
             mutator.reshape(&text, donor: text)
-            guard let number = RESPInteger.signed(text) else {
+            guard let number = text.withUnsafeBytes(DecimalInteger.signed) else {
                 if let number = Int64(String(decoding: text, as: UTF8.self)) {
                     precondition(!"\(number)".utf8.elementsEqual(text), "an integer is refused")
                 }

@@ -142,7 +142,7 @@ import Testing
     }
 }
 
-@Suite(.shared) struct RESPIntegerTests {
+@Suite(.shared) struct DecimalIntegerTests {
     @Test(
         arguments: [
             ("0", 0), ("7", 7), ("-1", -1), ("9223372036854775807", .max), ("-9223372036854775808", .min), ("10", 10),
@@ -151,13 +151,13 @@ import Testing
             ("0x10", nil), ("--1", nil), ("1.0", nil), ("\u{0661}", nil),
         ] as [(String, Int64?)])
     func hasOneSpelling(_ text: String, _ expected: Int64?) {
-        #expect(RESPInteger.signed(Array(text.utf8)) == expected)
+        #expect(Array(text.utf8).withUnsafeBytes(DecimalInteger.signed) == expected)
     }
 
     @Test func theLargestWithoutASign() {
-        #expect(RESPInteger.unsigned(Array("18446744073709551615".utf8)) == .max)
-        #expect(RESPInteger.unsigned(Array("18446744073709551616".utf8)) == nil)
-        #expect(RESPInteger.unsigned(Array("-1".utf8)) == nil)
+        #expect(Array("18446744073709551615".utf8).withUnsafeBytes(DecimalInteger.unsigned) == .max)
+        #expect(Array("18446744073709551616".utf8).withUnsafeBytes(DecimalInteger.unsigned) == nil)
+        #expect(Array("-1".utf8).withUnsafeBytes(DecimalInteger.unsigned) == nil)
     }
 }
 

@@ -33,7 +33,9 @@ extension LiveKeys {
 
     mutating func increment(_ key: [UInt8], by amount: Int64) throws(KeyspaceError) -> StepResult {
         let current = try record(of: key)
-        guard let number = current.map({ DecimalInteger.parse($0.value) }) ?? 0 else { return .failed(.notAnInteger) }
+        guard let number = current.map({ $0.value.withUnsafeBytes(DecimalInteger.signed) }) ?? 0 else {
+            return .failed(.notAnInteger)
+        }
         let (sum, overflow) = number.addingReportingOverflow(amount)
         guard !overflow else { return .failed(.outOfRange) }
         try replace(current, key: key, value: Array(String(sum).utf8))
@@ -107,15 +109,6 @@ extension LiveKeys {
     /// Stores a value with the lease and the deadline that the key has.
     private mutating func replace(_ current: KeyRecord?, key: [UInt8], value: [UInt8]) throws(KeyspaceError) {
         try put(key: key, value: value, lease: current?.lease ?? 0, deadline: current?.deadline)
-    }
-}
-
-/// Integers as increments store them.
-enum DecimalInteger {
-    /// Accepts no sign but a minus, no leading zeros, no blanks, and 64 bits.
-    static func parse(_ bytes: [UInt8]) -> Int64? {
-        guard bytes.count <= 20, let number = Int64(String(decoding: bytes, as: UTF8.self)) else { return nil }
-        return String(number).utf8.elementsEqual(bytes) ? number : nil
     }
 }
 

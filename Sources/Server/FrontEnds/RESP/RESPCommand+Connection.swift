@@ -60,7 +60,7 @@ extension RESPRequest {
     static func greeting(_ parser: RESPParser) -> RESPRequest {
         let count = parser.argumentCount
         guard count >= 2 else { return .hello(RESPHello()) }
-        guard let version = parser.withArgument(1, { RESPInteger.signed($0) }) else {
+        guard let version = parser.integer(1) else {
             return .reply(.error("ERR Protocol version is not an integer or out of range"))
         }
         guard version == 2 || version == 3 else {

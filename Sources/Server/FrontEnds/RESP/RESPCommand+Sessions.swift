@@ -67,6 +67,6 @@ extension RESPRequest {
     }
 
     private static func number(_ parser: RESPParser, _ index: Int) -> UInt64? {
-        parser.withArgument(index) { RESPInteger.unsigned($0) }
+        parser.withArgument(index, DecimalInteger.unsigned)
     }
 }

@@ -175,7 +175,7 @@ extension RESPParser {
     /// An argument for comparison with the words of ``CommandName``.
     func word(_ index: Int) -> UInt64 { withArgument(index, CommandName.pack) }
 
-    func integer(_ index: Int) -> Int64? { withArgument(index) { RESPInteger.signed($0) } }
+    func integer(_ index: Int) -> Int64? { withArgument(index, DecimalInteger.signed) }
 
     /// The beginning of an argument, for names and for errors.
     func text(_ index: Int, bytesMax: Int = 128) -> String {
