@@ -218,19 +218,15 @@ struct RecordCheck {
 }
 
 extension RecordBatchView {
-    /// Checks that the records fill the batch exactly and are what the header says, without keeping any. Compressed
-    /// records are decompressed chunk by chunk.
-    /// - Complexity: O(bytes), no allocation unless the batch is compressed.
-    package func checkRecords() throws(RecordsError) { _ = try newestOfCheckedRecords(within: .unlimited) }
-
     /// The newest timestamp of a stored batch's records. Earlier versions stored whatever the header claimed, so the
     /// header counts only if the records can't be read.
-    /// - Complexity: that of ``checkRecords()``.
+    /// - Complexity: O(bytes).
     package var newestTimestamp: Int64 {
         usesAppendTime ? maxTimestamp : (try? newestOfCheckedRecords(within: .unlimited)) ?? maxTimestamp
     }
 
-    private func newestOfCheckedRecords(within limits: ElementLimits) throws(RecordsError) -> Int64 {
+    /// Checks that the records fill the batch exactly and match its header. It allocates only to decompress.
+    func newestOfCheckedRecords(within limits: ElementLimits) throws(RecordsError) -> Int64 {
         guard let codec = RecordCodec(rawValue: compression) else { throw unknownCodec }
         return try bytes.read { (raw) throws(RecordsError) in
             let records = UnsafeRawBufferPointer(rebasing: raw[BatchField.headerBytes...])
