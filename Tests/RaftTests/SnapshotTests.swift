@@ -13,6 +13,15 @@ import Testing
         }
     }
 
+    /// The follower has committed and trimmed its log through entry 100, of term 3.
+    @Test(arguments: [(2, false), (3, false), (4, true)] as [(Term, Bool)])
+    func aTrimmedEntryContradictsOnlyByANewerTerm(term: Term, contradicts: Bool) {
+        let solo = Solo(base: SnapshotPoint(index: 100, term: 3))
+        var append = Message(.append, from: NodeID(2), to: solo.core.id, term: 4)
+        (append.index, append.logTerm) = (50, term)
+        #expect(solo.core.contradictsCommit(append) == contradicts)
+    }
+
     @Test func compactedPeerGetsASnapshotOnceItIsHeard() {
         var solo = Solo(terms: [1, 1, 1, 1], commit: 4)
         solo.leadAndCommit()

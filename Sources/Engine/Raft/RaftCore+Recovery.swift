@@ -64,8 +64,9 @@ extension RaftCore {
     package func contradictsCommit(_ append: borrowing Message) -> Bool {
         guard append.index <= commitIndex, append.term >= term else { return false }
         let count = Int(min(commitIndex - append.index, UInt64(append.headers.count)))
-        guard let own = log.term(at: append.index + UInt64(count)) else { return false }
         let other = count == 0 ? append.logTerm : append.headers[count - 1].term
+        // The entry may be trimmed here. Its term was at most that of the last committed one.
+        let own = log.term(at: append.index + UInt64(count)) ?? min(other, log.term(at: commitIndex) ?? other)
         return own != other && own < append.term
     }
 
