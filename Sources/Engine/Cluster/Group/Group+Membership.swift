@@ -51,7 +51,7 @@ extension Group {
             propose(change, version: target.version)
             return change.steps.contains { !core.configuration.members.contains($0.node) }
         case .stepAside:
-            if let successor = successor(for: target) { self.step(.transferLeadership(to: successor)) }
+            if let successor = successor(for: target, where: isAlive) { self.step(.transferLeadership(to: successor)) }
         }
         return false
     }
