@@ -116,7 +116,7 @@ private func delete(_ keys: String..., session: WriteSequence? = nil) -> [UInt8]
         let long = [UInt8](repeating: 1, count: KeyValueLimits.keyBytesMax + 1)
         let own = KeyValueLimits.reservedPrefix + Array("sessions".utf8)
         for key in [[], long, own] {
-            for action in [KeyValueCommand.Action.increment(key: key, by: 1), .deleteCounting(keys: [[1], key])] {
+            for action in [KeyValueCommand.Action.increment(key: key[...], by: 1), .deleteCounting(keys: [[1], key])] {
                 #expect(bench.machine.validate(CommandList.encode([KeyValueCommand(action: action)])) != nil)
             }
         }
@@ -149,7 +149,7 @@ private func delete(_ keys: String..., session: WriteSequence? = nil) -> [UInt8]
         let long = [UInt8](repeating: 1, count: KeyValueLimits.keyBytesMax + 1)
         let list = CommandList.encode([
             KeyValueCommand(action: .openSession), KeyValueCommand(action: .write(good)),
-            KeyValueCommand(action: .increment(key: long, by: 1)),
+            KeyValueCommand(action: .increment(key: long[...], by: 1)),
         ])
         let answers = try bench.apply(list)
         guard case .failure(.invalid) = answers[0] else {

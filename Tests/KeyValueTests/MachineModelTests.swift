@@ -124,9 +124,9 @@ private struct Script {
             return done(.expiringWrite(try WriteBatch(writing: [(key, value)]), milliseconds: life))
         case 4:
             let old = model.live(key)
-            let sum = (old.flatMap { DecimalInteger.parse($0.value) } ?? 0) + 5
+            let sum = (old.flatMap { Int64(String(decoding: $0.value, as: UTF8.self)) } ?? 0) + 5
             model.put(key, Array(String(sum).utf8), lease: old?.lease ?? 0, deadline: old?.deadline)
-            return done(.increment(key: key, by: 5), number: UInt64(sum))
+            return done(.increment(key: key[...], by: 5), number: UInt64(sum))
         case 5:
             var count: UInt64 = 0
             for key in [key, other] where model.live(key) != nil {

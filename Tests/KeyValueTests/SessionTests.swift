@@ -83,7 +83,7 @@ private func put(_ key: String, _ value: String, _ session: WriteSequence) throw
 }
 
 private func add(_ key: String, _ by: Int64, _ session: WriteSequence? = nil) -> [UInt8] {
-    CommandList.encode([KeyValueCommand(action: .increment(key: Array(key.utf8), by: by), session: session)])
+    CommandList.encode([KeyValueCommand(action: .increment(key: ArraySlice(key.utf8), by: by), session: session)])
 }
 
 private func fails(_ result: Result<UInt64, RequestError>, _ what: RequestError.Invalid) -> Bool {

@@ -84,7 +84,9 @@ final class CountedRows: RowSource {
 
     init(_ store: any StorageEngine) { rows = StoreRows(store) }
 
-    func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? { try rows.row(key) }
+    func withRow(
+        _ key: UnsafeRawBufferPointer, isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void
+    ) throws(KeyspaceError) { try rows.withRow(key, isCopied: isCopied, body) }
 
     func forEachRow(
         from: [UInt8], to: [UInt8]?,
@@ -176,7 +178,7 @@ private func page(
         let keys = try bench.keyspace()
         #expect(try page(keys, at: nil) == bench.past[keys.revision])
         #expect(try keys.count(from: [], to: nil, at: nil, limit: .max) == bench.newest.count)
-        #expect(try keys.record(of: KeyspaceRows.state, at: nil) == nil)
+        #expect(try keys.record(of: KeyspaceRows.state) == nil)
         for revision in stride(from: keys.oldestRevision, through: keys.revision, by: 7) {
             let all = try #require(bench.past[revision])
             #expect(try page(keys, at: revision) == all)

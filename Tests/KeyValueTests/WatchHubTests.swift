@@ -313,7 +313,7 @@ private func anyRange(_ random: inout SeededRandom) -> KeyRange {
         let replica = Replica()
         let listener = replica.open(.all)
         var list = ChangeList(after: 0, reserving: 0)
-        [UInt8]([1]).withUnsafeBytes { list.put(key: $0, value: $0, revision: 1, deadline: 9) }
+        list.put(KeyRecord(key: [1], value: [1], modRevision: 1, deadline: 9), previous: nil)
         replica.hub.ring.append(list, through: 1)
         replica.drain(listener)
         list = ChangeList(after: 1, reserving: 0)

@@ -9,7 +9,7 @@ import Storage
 struct KeyValueCommand {
     enum Action {
         case write(WriteBatch)
-        case increment(key: [UInt8], by: Int64)
+        case increment(key: ArraySlice<UInt8>, by: Int64)
         case openSession
         case openOwnedSession(SessionOwner)
         case closeSession(client: UInt64)
@@ -17,8 +17,8 @@ struct KeyValueCommand {
         case deleteCounting(keys: [[UInt8]])
         /// Answered with the store's revision, and with a ``KeyspaceAnswer`` as bytes.
         case request(KeyspaceRequest)
-        /// A request without a session that need not be decoded.
-        case conditionalPut(EncodedPut)
+        /// A request that is applied from its bytes. Only decoding makes it.
+        case steps(EncodedSteps)
         /// Answered with the Unix time of the entry's stamp.
         case maintenance(KeyMaintenance)
         /// Puts that share a time to live. Answered like `write`.
@@ -36,6 +36,7 @@ struct KeyValueCommand {
     /// The feature level that this command needs.
     var requiredLevel: UInt32 {
         if case .request(let request) = action, request.isWhole { return FeatureLevel.wholeTransactions }
+        if case .steps(let steps) = action, steps.isWhole { return FeatureLevel.wholeTransactions }
         return switch action {
         case .write, .increment, .openSession, .closeSession: needsSecondForm ? FeatureLevel.oldest : 0
         default: FeatureLevel.oldest
@@ -47,7 +48,7 @@ struct KeyValueCommand {
         switch action {
         case .write, .increment, .openSession, .closeSession, .deleteCounting, .openOwnedSession:
             chain != nil || countsValuesOnce
-        case .request, .conditionalPut, .maintenance, .expiringWrite: true
+        case .request, .steps, .maintenance, .expiringWrite: true
         }
     }
 
@@ -69,12 +70,12 @@ struct KeyValueCommand {
         if let problem = session?.problem { return problem }
         switch action {
         case .write(let batch), .expiringWrite(let batch, _): return KeyValueLimits.check(batch)
-        case .increment(let key, _): return KeyValueLimits.check(key: key)
+        case .increment(let key, _): return key.withUnsafeBytes { KeyValueLimits.check(key: $0, valueBytes: 0) }
         case .deleteCounting(let keys): return KeyValueLimits.check(deleting: keys)
         case .maintenance(.expire(let keys)), .maintenance(.dropDeadlines(let keys)):
             return keys.lazy.compactMap { KeyValueLimits.check(key: KeyDatabase.key(ofRow: $0.key)) }.first
         // An invalid request is refused when it is applied, so that it does not fail the others of its proposal.
-        case .openSession, .openOwnedSession, .closeSession, .request, .conditionalPut, .maintenance: return nil
+        case .openSession, .openOwnedSession, .closeSession, .request, .steps, .maintenance: return nil
         }
     }
 }
@@ -211,7 +212,7 @@ enum CommandList {
             case .openOwnedSession: .openOwnedSession
             case .closeSession: .closeSession
             case .deleteCounting: .deleteCounting
-            case .request, .conditionalPut: .request
+            case .request, .steps: .request
             case .maintenance: .maintenance
             case .expiringWrite: .expiringWrite
             }
@@ -220,9 +221,7 @@ enum CommandList {
         )
         switch command.action {
         case .write(let batch): bytes.append(contentsOf: batch.bytes)
-        case .increment(let key, let by):
-            bytes.append(littleEndian: by)
-            bytes.append(contentsOf: key)
+        case .increment(let key, let by): key.withUnsafeBytes { append(increment: $0, by: by, to: &bytes) }
         case .openSession: break
         case .openOwnedSession(let owner): bytes.append(littleEndian: owner.tag)
         case .closeSession(let client): bytes.append(littleEndian: client)
@@ -232,13 +231,18 @@ enum CommandList {
                 bytes.append(contentsOf: key)
             }
         case .request(let request): request.encode(into: &bytes)
-        case .conditionalPut(let put): bytes.append(contentsOf: put.bytes)
+        case .steps(let steps): bytes.append(contentsOf: steps.bytes)
         case .maintenance(let maintenance): maintenance.encode(into: &bytes)
         case .expiringWrite(let batch, let milliseconds):
             bytes.append(littleEndian: milliseconds)
             bytes.append(contentsOf: batch.bytes)
         }
         endCommand(at: start, in: &bytes)
+    }
+
+    private static func append(increment key: UnsafeRawBufferPointer, by amount: Int64, to bytes: inout [UInt8]) {
+        bytes.append(littleEndian: amount)
+        bytes.append(contentsOf: key)
     }
 
     /// Combines command lists and plain write batches into one list.
@@ -378,8 +382,7 @@ enum CommandList {
             guard let slot = reader.read(UInt8.self), let known = reader.read(UInt64.self) else { return nil }
             chain = ChainID(slot: slot, knownBreak: known)
         }
-        let put = kind == .request && session == nil ? EncodedPut(reader.rest) : nil
-        guard let action = put.map({ .conditionalPut($0) }) ?? decodeAction(kind, from: &reader) else { return nil }
+        guard let action = decodeAction(kind, from: &reader) else { return nil }
         return KeyValueCommand(
             action: action, session: session, chain: chain, countsValuesOnce: first & valuesOnceFlag != 0)
     }
@@ -391,7 +394,7 @@ enum CommandList {
             return .write(batch)
         case .increment:
             guard let by = reader.read(Int64.self), !reader.isAtEnd else { return nil }
-            return .increment(key: Array(reader.rest), by: by)
+            return .increment(key: reader.rest, by: by)
         case .openSession:
             return reader.isAtEnd ? .openSession : nil
         case .openOwnedSession:
@@ -410,6 +413,7 @@ enum CommandList {
             }
             return .deleteCounting(keys: keys)
         case .request:
+            if let steps = EncodedSteps(reader.rest) { return .steps(steps) }
             return KeyspaceRequest.decode(reader.rest).map { .request($0) }
         case .maintenance:
             return KeyMaintenance.decode(reader.rest).map { .maintenance($0) }
@@ -439,11 +443,19 @@ extension CommandList {
             CommandList.append(command, to: &payload)
         }
 
-        /// Appends a put with a condition as a transaction of one step.
-        mutating func append(_ put: BorrowedPut, in chain: ChainID?) {
-            countCommand(ofLevel: FeatureLevel.oldest)
-            let start = begin(.request, session: nil, chain: chain, countsValuesOnce: true, in: &payload)
-            put.encode(into: &payload)
+        /// Appends the command that ``KeySteps/owned`` would give.
+        mutating func append(_ steps: KeySteps, in chain: ChainID?) {
+            let amount = steps.increment
+            let isSecond = amount == nil || chain != nil
+            countCommand(ofLevel: isSecond ? FeatureLevel.oldest : 0, in: isSecond ? .second : .first)
+            let start = begin(
+                amount == nil ? .request : .increment, session: nil, chain: chain, countsValuesOnce: amount == nil,
+                in: &payload)
+            if let amount {
+                CommandList.append(increment: steps.all[0].key, by: amount, to: &payload)
+            } else {
+                steps.encode(into: &payload)
+            }
             endCommand(at: start, in: &payload)
         }
 

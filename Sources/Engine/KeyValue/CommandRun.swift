@@ -12,6 +12,10 @@ struct CommandRun {
         case answer(revision: UInt64, bytes: [UInt8])
         /// The entry had no capacity for the command. Nothing changed, and the session does not store this result.
         case crowdedOut
+
+        init(_ answer: KeyspaceEntry.Answer?) {
+            self = answer.map { .answer(revision: $0.revision, bytes: $0.bytes) } ?? .crowdedOut
+        }
     }
 
     private let machine: KeyValueMachine
@@ -151,7 +155,11 @@ struct CommandRun {
     private mutating func repeatAnswer(
         _ kept: KeptAnswer, slot: Int, to command: KeyValueCommand
     ) throws(KeyspaceError) {
-        let isRequest: Bool = if case .request = command.action { true } else { false }
+        let isRequest: Bool =
+            switch command.action {
+            case .request, .steps: true
+            default: false
+            }
         guard isRequest == (kept.outcome == .inRow) else {
             return refuse(
                 .sequenceForgotten,
@@ -186,16 +194,18 @@ struct CommandRun {
         switch command.action {
         case .write(let writes): number = try keys?.write(writes, deadline: nil) ?? append(writes)
         case .expiringWrite(let writes, let milliseconds): number = try keys?.write(writes, endingIn: milliseconds)
-        case .increment(let key, let by): return .number(try increment(key, by: by))
+        case .increment(let key, let by):
+            return try key.span.bytes.withUnsafeBytes { (key) throws(KeyspaceError) in
+                .number(try increment(key, by: by))
+            }
         case .deleteCounting(let names): number = try delete(names)
         case .maintenance(let maintenance): number = try keys?.perform(maintenance)
-        case .request(let request): return try execute(request, countsValuesOnce: command.countsValuesOnce)
-        case .conditionalPut(let put):
-            if let done = put.withPut({ keys?.performInPlace($0) }) {
-                return .answer(revision: done.revision, bytes: done.bytes)
-            }
-            guard let request = put.request else { throw KeyspaceEntry.forbidden }
-            return try execute(request, countsValuesOnce: command.countsValuesOnce)
+        case .request(let request):
+            let (once, capacity) = (command.countsValuesOnce, answerCapacity)
+            return Executed(try keys?.perform(request, countsValuesOnce: once, answerCapacity: capacity))
+        case .steps(let steps):
+            let (once, capacity) = (command.countsValuesOnce, answerCapacity)
+            return Executed(try keys?.perform(steps, countsValuesOnce: once, answerCapacity: capacity))
         case .openSession: number = open(client: rows.nextSequence)
         case .openOwnedSession(let owner): number = open(client: owner.client(at: rows.nextSequence))
         case .closeSession(let client):
@@ -207,24 +217,14 @@ struct CommandRun {
         return .number(KeptAnswer(.success, value: number))
     }
 
-    private mutating func execute(_ request: KeyspaceRequest, countsValuesOnce: Bool) throws(KeyspaceError) -> Executed
-    {
-        let capacity = answerCapacity
-        guard let answer = try keys?.perform(request, countsValuesOnce: countsValuesOnce, answerCapacity: capacity)
-        else {
-            return .crowdedOut
-        }
-        return .answer(revision: answer.revision, bytes: answer.bytes)
-    }
-
     private func open(client: UInt64) -> UInt64 {
         machine.sessions.open(client: client, index: index, time: time, into: &rows.batch)
         return client
     }
 
-    private mutating func increment(_ key: [UInt8], by: Int64) throws(KeyspaceError) -> KeptAnswer {
+    private mutating func increment(_ key: UnsafeRawBufferPointer, by: Int64) throws(KeyspaceError) -> KeptAnswer {
         guard key.count <= KeyValueLimits.keyBytesMax else { throw .refused(.tooLarge("the key is too long")) }
-        guard keys == nil || KeyValueLimits.check(key: key) == nil else { throw KeyspaceEntry.forbidden }
+        guard keys == nil || KeyValueLimits.check(key: key, valueBytes: 0) == nil else { throw KeyspaceEntry.forbidden }
         var result = StepResult.failed(.notAnInteger)
         try edit { (live) throws(KeyspaceError) in result = try live.increment(key, by: by) }
         return switch result {
@@ -238,7 +238,11 @@ struct CommandRun {
     private mutating func delete(_ names: [[UInt8]]) throws(KeyspaceError) -> UInt64 {
         var count: UInt64 = 0
         try edit { (live) throws(KeyspaceError) in
-            for key in names where try live.delete(key: key) != nil { count += 1 }
+            for name in names {
+                try name.lend { (key) throws(KeyspaceError) in
+                    if try live.delete(KeyStep(.delete(returnsPrevious: false), key: key)) != nil { count += 1 }
+                }
+            }
         }
         return count
     }
@@ -258,10 +262,9 @@ struct CommandRun {
         writer.begin(at: KeyspaceState(marker: 0, base: 0), now: .min, limits: machine.limits)
         try run(at: .unstamped)
         for change in writer.changes {
-            if let value = change.record?.value {
-                rows.batch.putRow(key: change.key, value: value)
-            } else {
-                rows.batch.deleteRow(key: change.key)
+            change.key.withBytes { key in
+                guard let value = change.record?.value else { return rows.batch.deleteRow(key: key) }
+                value.withBytes { rows.batch.putRow(key: key, value: $0) }
             }
         }
         writer.removeAll()

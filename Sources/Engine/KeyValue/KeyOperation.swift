@@ -53,14 +53,9 @@ package enum KeyOperation: Sendable {
     }
 }
 
-/// A put without a session. Unsafe: its bytes belong to the caller, and are read only during the call that gets it.
+/// A put without a session or a condition. Unsafe: its bytes belong to the caller, and are read only during the call
+/// that gets it.
 package struct BorrowedPut {
-    /// See ``KeyCondition``.
-    package enum Condition {
-        case always, absent, present
-        case value(UnsafeRawBufferPointer)
-    }
-
     /// The longest time to live, in milliseconds.
     package static let timeToLiveMax: Int64 = KeyValueCommand.timeToLiveMax
 
@@ -68,56 +63,19 @@ package struct BorrowedPut {
     package let value: UnsafeRawBufferPointer
     /// The time to live, from 1 to ``timeToLiveMax``; nil if the key does not expire.
     package let milliseconds: Int64?
-    package let condition: Condition
 
-    package init(
-        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, milliseconds: Int64? = nil,
-        condition: Condition = .always
-    ) {
-        (self.key, self.value, self.milliseconds, self.condition) = (key, value, milliseconds, condition)
+    package init(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, milliseconds: Int64? = nil) {
+        (self.key, self.value, self.milliseconds) = (key, value, milliseconds)
     }
 
-    /// If true, it is answered like a transaction, and an entry may defer it.
-    package var isConditional: Bool { if case .always = condition { false } else { true } }
-
-    /// The size of the key and the values.
-    package var byteCount: Int {
-        guard case .value(let compared) = condition else { return key.count + value.count }
-        return key.count + value.count + compared.count
-    }
-
-    /// Whether the key, the value and the size of the whole are allowed.
-    package var isWithinLimits: Bool {
-        byteCount <= KeyValueLimits.valueBytesMax && KeyValueLimits.check(key: key, valueBytes: value.count) == nil
-    }
+    /// The size of the key and the value.
+    package var byteCount: Int { key.count + value.count }
 
     /// The same put with bytes of its own.
     package var owned: KeyOperation {
-        guard isConditional || milliseconds != nil else {
-            return .write(.put(key: Array(key), value: Array(value)), session: nil)
-        }
-        return .keyspace(.transaction(KeyTransaction(then: [.put(step)])), session: nil, consistency: .linearizable)
-    }
-
-    /// The put as the step of a transaction.
-    package var step: KeyPut {
-        let condition: KeyCondition =
-            switch condition {
-            case .always: .always
-            case .absent: .absent
-            case .present: .present
-            case .value(let compared): .value(Array(compared))
-            }
-        return KeyPut(
-            key: Array(key), value: Array(value), expiry: milliseconds.map { .after(milliseconds: $0) } ?? .never,
-            condition: condition)
-    }
-
-    /// A put that needs the same permissions, and is cheap to copy.
-    package var withoutValues: BorrowedPut {
-        let empty = UnsafeRawBufferPointer(start: nil, count: 0)
-        guard case .value = condition else { return BorrowedPut(key: key, value: empty, condition: condition) }
-        return BorrowedPut(key: key, value: empty, condition: .value(empty))
+        guard let milliseconds else { return .write(.put(key: Array(key), value: Array(value)), session: nil) }
+        let put = KeyPut(key: Array(key), value: Array(value), expiry: .after(milliseconds: milliseconds))
+        return .keyspace(.transaction(KeyTransaction(then: [.put(put)])), session: nil, consistency: .linearizable)
     }
 }
 

@@ -16,7 +16,8 @@ extension KeyValueCommand {
     var grows: Bool {
         switch action {
         case .write(let batch): batch.grows
-        case .increment, .expiringWrite, .conditionalPut: true
+        case .increment, .expiringWrite: true
+        case .steps(let steps): steps.traits.contains(.stores)
         case .request(let request): request.grows
         case .openSession, .openOwnedSession, .closeSession, .deleteCounting, .maintenance: false
         }

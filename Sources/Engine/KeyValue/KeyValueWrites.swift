@@ -128,13 +128,12 @@ package struct KeyValueWrites {
             throw .invalid(
                 .notAnInteger, "a time to live has 1 to \(BorrowedPut.timeToLiveMax) ms, not \(milliseconds)")
         }
-        guard put.isConditional || chain != nil else {
+        guard chain != nil else {
             return try appendPlain(
                 key: put.key, value: put.value, as: put.milliseconds.map { .expiringPuts(milliseconds: $0) } ?? .puts)
         }
         if let problem = KeyValueLimits.check(key: put.key, valueBytes: put.value.count) { throw problem }
         beginCommand(CommandTraits(addsData: true), bytes: put.byteCount)
-        if put.isConditional { return list.append(put, in: chain) }
         var batch = WriteBatch()
         batch.putRow(key: put.key, value: put.value)
         let action: KeyValueCommand.Action =
@@ -168,6 +167,15 @@ package struct KeyValueWrites {
         let traits = CommandTraits(
             addsData: command.grows, isReserving: command.isReserving, isDeferrable: command.needsSecondForm)
         addCommand(traits, bytes: operation.byteCount) { $0.append(command) }
+    }
+
+    /// Adds valid steps as their ``KeySteps/owned`` operation, and copies their bytes.
+    package mutating func append(_ steps: KeySteps, in chain: ChainID?) {
+        assert(steps.isValid, "an invalid write is refused before it joins a run")
+        let isDeferrable = chain != nil || steps.increment == nil
+        beginCommand(
+            CommandTraits(addsData: steps.traits.contains(.stores), isDeferrable: isDeferrable), bytes: steps.dataBytes)
+        list.append(steps, in: chain)
     }
 
     /// Adds a write of an earlier run again. It is answered by ``RunAnswer/each(_:)``, with or without a chain.
@@ -245,7 +253,7 @@ extension KeyValueCommand.Action {
     /// The write must be within ``KeyValueLimits``.
     fileprivate init(_ write: KeyValueWrite) {
         switch write {
-        case .increment(let key, let amount): self = .increment(key: key, by: amount)
+        case .increment(let key, let amount): self = .increment(key: key[...], by: amount)
         case .deleteCounting(let keys): self = .deleteCounting(keys: keys)
         case .put(let key, let value):
             var batch = WriteBatch()

@@ -301,20 +301,13 @@ private struct RowsInMemory: RowSource {
 
     let store: any StorageEngine
 
-    func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
-        var row: [UInt8]?
-        try withRow(key, isCopied: true) { row = Array($0) }
-        return row
-    }
-
-    func withRow(_ key: [UInt8], isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void) throws(KeyspaceError) {
+    func withRow(
+        _ key: UnsafeRawBufferPointer, isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void
+    ) throws(KeyspaceError) {
         var isCheap = true
-        // Both buffers are only read during the calls.
-        let isKnown = key.withUnsafeBytes { key in
-            store.withValueInMemory(of: key) { value in
-                isCheap = !isCopied || (value?.count ?? 0) <= Self.rowBytesMax
-                if isCheap, let value { body(value) }
-            }
+        let isKnown = store.withValueInMemory(of: key) { value in
+            isCheap = !isCopied || (value?.count ?? 0) <= Self.rowBytesMax
+            if isCheap, let value { body(value) }
         }
         guard isKnown, isCheap else { throw Self.needsReader }
     }

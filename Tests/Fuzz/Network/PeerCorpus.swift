@@ -55,7 +55,7 @@ enum PeerCorpus {
             batch.bytes, range.bytes, WriteBatch().bytes,
             CommandList.encode([
                 KeyValueCommand(action: .openSession), KeyValueCommand(action: .write(batch), session: session),
-                KeyValueCommand(action: .increment(key: Array("key".utf8), by: 1), session: session),
+                KeyValueCommand(action: .increment(key: ArraySlice("key".utf8), by: 1), session: session),
             ]),
             CommandList.encode([
                 KeyValueCommand(action: .increment(key: [7], by: .min)),

@@ -82,7 +82,7 @@ import Testing
         let names = (0..<1000).map { "key\(1000 + $0 * 7 % 1000)".asKey }
         var seen: [[UInt8]] = []
         for (number, name) in names.enumerated() {
-            try rows.put(key: name, value: [], lease: 0, deadline: nil)
+            try name.lend { try rows.put(key: $0, value: .empty, lease: 0, deadline: nil) }
             try rows.forEachRecord(from: name, to: nil, at: nil, withValues: false) { (record) throws(KeyspaceError) in
                 seen.append(record.key)
                 return false

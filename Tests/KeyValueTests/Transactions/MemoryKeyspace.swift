@@ -77,7 +77,12 @@ final class MemoryKeyspace: KeyspaceWriter {
 
     struct Unexpected: Error { let outcome: KeyspaceAnswer.Outcome }
 
-    func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
+    func record(of key: UnsafeRawBufferPointer, withValue: Bool) throws(KeyspaceError) -> HeldRecord? {
+        reads += 1
+        return records[Array(key)].map(HeldRecord.init)
+    }
+
+    func record(of key: [UInt8], at revision: UInt64) throws(KeyspaceError) -> KeyRecord? {
         reads += 1
         return state(at: revision)[key]
     }
@@ -114,7 +119,8 @@ final class MemoryKeyspace: KeyspaceWriter {
 
     func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 { deletions[key] ?? 0 }
 
-    func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
+    func put(key: UnsafeRawBufferPointer, value: HeldBytes, lease: Int64, deadline: Int64?) throws(KeyspaceError) {
+        let (key, value) = (Array(key), value.array)
         let old = records[key]
         records[key] = KeyRecord(
             key: key, value: value, modRevision: revision + 1, createRevision: old?.createRevision ?? revision + 1,
@@ -122,7 +128,8 @@ final class MemoryKeyspace: KeyspaceWriter {
         (hasWritten, sortedKeys) = (true, nil)
     }
 
-    func delete(_ record: KeyRecord) throws(KeyspaceError) {
+    func delete(key: UnsafeRawBufferPointer, _ held: HeldRecord) throws(KeyspaceError) {
+        let record = held.named(Array(key))
         let stored = records.removeValue(forKey: record.key)
         if hasHistory, stored != record { Issue.record("history needs the whole record that is deleted") }
         deletions[record.key] = revision + 1
@@ -131,13 +138,13 @@ final class MemoryKeyspace: KeyspaceWriter {
 
     func charge(rows: Int, bytes: Int) {}
 
-    func pendingBytes(of key: [UInt8]) -> Int? {
-        records[key].flatMap { $0.modRevision > revision ? key.count + $0.value.count : nil }
+    func pendingBytes(of key: UnsafeRawBufferPointer) -> Int? {
+        records[Array(key)].flatMap { $0.modRevision > revision ? key.count + $0.value.count : nil }
     }
 
-    func releaseValue(of key: [UInt8]) -> Int {
+    func releaseValue(of key: UnsafeRawBufferPointer) -> Int {
         guard let bytes = pendingBytes(of: key) else { return 0 }
-        records[key]?.value = []
+        records[Array(key)]?.value = []
         return bytes - key.count
     }
 

@@ -139,13 +139,14 @@ final class FakeStore: PlainKeysOnly {
         switch command.action {
         case .openSession, .openOwnedSession: return 77
         case .closeSession: return 0
-        case .request, .conditionalPut, .expiringWrite, .maintenance: throw .unavailable("this store is a fake")
+        case .request, .steps, .expiringWrite, .maintenance: throw .unavailable("this store is a fake")
         case .write(let batch):
             try check(batch.map(\.key))
             for write in batch { state.values[write.key] = write.kind == .put ? write.value : nil }
             defer { state.revision += UInt64(batch.count) }
             return state.revision + 1
-        case .increment(let key, let by):
+        case .increment(let name, let by):
+            let key = Array(name)
             try check([key])
             let number = (Int64(String(decoding: state.values[key] ?? [48], as: UTF8.self)) ?? 0) + by
             state.values[key] = Array(String(number).utf8)

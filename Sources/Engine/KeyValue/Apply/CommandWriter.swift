@@ -1,19 +1,22 @@
 // Collects the writes of one command beside the entry's rows. Nothing reaches the batch before the command has
 // succeeded, so a refusal needs no undo. A key has one change, however often the command writes it.
+import Storage
 
 /// The keys as the running command sees them.
 final class CommandWriter: KeyspaceWriter {
     /// The command's change to one key.
     struct Change {
-        let key: [UInt8]
+        var key: HeldBytes
         /// The record before the command; nil if there was none or it was not read. Without history it has no value.
-        var previous: KeyRecord?
+        var previous: HeldRecord?
         var wasRead: Bool
         /// Nil if the key is deleted.
-        var record: KeyRecord?
+        var record: HeldRecord?
+
+        var database: KeyDatabase { key.withBytes { KeyDatabase(ofRow: $0) } }
 
         /// A method, because Swift 6.3 leaks the old value if this assignment goes through a consuming parameter.
-        mutating func dropPreviousValue() { previous?.value = [] }
+        mutating func dropPreviousValue() { previous?.value = .empty }
     }
 
     let rows: EntryRows
@@ -29,12 +32,14 @@ final class CommandWriter: KeyspaceWriter {
     private var limits: ApplyLimits = ApplyLimits()
     /// The position of each key in `changes`; empty while there are few. It is never iterated, so hash order has no
     /// effect.
-    private var places: [[UInt8]: Int] = [:]
+    private var places: [HeldBytes: Int] = [:]
     private var byKey: WritesByKey = WritesByKey()
     /// Whether a walk counts all changes only if it passes them. Commands of earlier feature levels always count them.
     private var countsOnlyPasses: Bool = false
     /// The last record that was read from `base`, which a write often follows.
-    private var lastRead: (key: [UInt8], record: KeyRecord?)?
+    private var lastRead: (key: HeldBytes, record: HeldRecord?)?
+    /// Holds the lent bytes of `changes`, and of the records that were read.
+    private var scratch: CommandScratch = CommandScratch()
     /// An estimate of the bytes that the changes add to the batch.
     private var bytesWritten: Int = 0
     /// The bytes of the previous values in `changes`.
@@ -55,29 +60,37 @@ final class CommandWriter: KeyspaceWriter {
     /// Starts a command.
     func begin(at state: KeyspaceState, now: Int64, limits: ApplyLimits, countsOnlyPasses: Bool = false) {
         removeAll()
+        scratch.reset()
         self.countsOnlyPasses = countsOnlyPasses
-        base = StoredKeyspace(rows: rows, state: state)
+        base.state = state
         (self.now, self.limits, start) = (now, limits, rows.work)
     }
 
     /// Drops all changes.
     func removeAll() {
-        if places.isEmpty { changes.removeAll(keepingCapacity: true) } else { (changes, byKey) = ([], WritesByKey()) }
-        (places, lastRead, bytesWritten, previousBytes, cleared) = ([:], nil, 0, 0, [])
+        if changes.count > Self.searchedMax {
+            (changes, places, byKey) = ([], [:], WritesByKey())
+        } else if !changes.isEmpty {
+            changes.removeAll(keepingCapacity: true)
+        }
+        if !cleared.isEmpty { cleared = [] }
+        (lastRead, bytesWritten, previousBytes) = (nil, 0, 0)
     }
 
     var hasChanges: Bool { !changes.isEmpty || !cleared.isEmpty }
 
     /// Whether database 0 is cleared, which ends watches and history.
-    var isCleared: Bool { cleared.contains(.zero) }
+    var isCleared: Bool { isCleared(.zero) }
 
-    private func isCleared(_ row: [UInt8]) -> Bool { !cleared.isEmpty && cleared.contains(KeyDatabase(ofRow: row)) }
+    private func isCleared(_ database: @autoclosure () -> KeyDatabase) -> Bool {
+        !cleared.isEmpty && cleared.contains(database())
+    }
 
     /// Drops all changes, except that records past their deadline stay deleted: the command may have told of that.
     func keepOnlyExpiries() {
-        let expired = changes.compactMap(\.previous).filter { $0.isExpired(at: now) }
+        let expired = changes.filter { $0.previous?.isExpired(at: now) == true }
         removeAll()
-        for record in expired { add(Change(key: record.key, previous: record, wasRead: true)) }
+        for change in expired { add(Change(key: change.key, previous: change.previous, wasRead: true)) }
     }
 
     /// Whether the command has done as much as one step of a large deletion may.
@@ -95,10 +108,14 @@ final class CommandWriter: KeyspaceWriter {
     var oldestRevision: UInt64 { base.oldestRevision }
     var hasHistory: Bool { base.hasHistory }
 
-    func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
-        guard revision == nil else { return try base.record(of: key, at: revision) }
+    /// It reads the value in any case, because the cost of a command decides what the replicas apply.
+    func record(of key: UnsafeRawBufferPointer, withValue: Bool) throws(KeyspaceError) -> HeldRecord? {
         if let place = place(of: key) { return changes[place].record }
         return try storedRecord(of: key)
+    }
+
+    func record(of key: [UInt8], at revision: UInt64) throws(KeyspaceError) -> KeyRecord? {
+        try base.record(of: key, at: revision)
     }
 
     func forEachRecord(
@@ -110,8 +127,8 @@ final class CommandWriter: KeyspaceWriter {
         }
         let database = KeyDatabase(ofRow: from)
         let passed = countsOnlyPasses && byKey.covers(changes.count) ? 0 : changes.count
-        let own = byKey.places(from: from, to: to, among: changes.count) { changes[$0].key }
-            .compactMap { KeyDatabase(ofRow: changes[$0].key) == database ? changes[$0] : nil }
+        let own = byKey.places(from: from, to: to, among: changes.count, key: ownedKey)
+            .compactMap { changes[$0].database == database ? (key: ownedKey(at: $0), record: changes[$0].record) : nil }
         try rows.countWalk(over: passed, sorted: own.count)
         var next = 0
         var continues = true
@@ -119,10 +136,10 @@ final class CommandWriter: KeyspaceWriter {
         func visitOwn() throws(KeyspaceError) {
             next += 1
             guard var record = own[next - 1].record else { return }
-            if !withValues { record.value = [] }
-            continues = try body(record)
+            if !withValues { record.value = .empty }
+            continues = try body(record.named(own[next - 1].key))
         }
-        if !isCleared(from) {
+        if !isCleared(database) {
             try base.forEachRecord(from: from, to: to, at: nil, withValues: withValues) {
                 (record) throws(KeyspaceError) in
                 while continues, next < own.count, !record.key.lexicographicallyPrecedes(own[next].key) {
@@ -134,6 +151,13 @@ final class CommandWriter: KeyspaceWriter {
             }
         }
         while continues, next < own.count { try visitOwn() }
+    }
+
+    /// Walks compare a key often, so it is copied only once.
+    private func ownedKey(at place: Int) -> [UInt8] {
+        let key = changes[place].key.array
+        changes[place].key = .owned(key)
+        return key
     }
 
     func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
@@ -149,56 +173,57 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 {
-        if isCleared(key) || place(of: key).map({ changes[$0].record == nil }) == true { return revision + 1 }
+        let isDeleted = key.withUnsafeBytes(place).map { changes[$0].record == nil } == true
+        if isDeleted || isCleared(KeyDatabase(ofRow: key)) { return revision + 1 }
         return try base.lastDeletion(of: key)
     }
 
     // MARK: writing
 
-    func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
+    func put(key: UnsafeRawBufferPointer, value: HeldBytes, lease: Int64, deadline: Int64?) throws(KeyspaceError) {
         // A key may stay with a lease that is ending.
-        if lease != 0, try self.record(of: key, at: nil)?.lease != lease { _ = try base.liveLease(lease) }
-        var record = KeyRecord(
-            key: key, value: value, modRevision: revision + 1, lease: lease, deadline: deadline)
-        if hasHistory { (record.createRevision, record.version) = (revision + 1, 1) }
+        if lease != 0, try record(of: key, withValue: true)?.header.lease != lease { _ = try base.liveLease(lease) }
+        var header = ValueHeader(modRevision: revision + 1, lease: lease, deadline: deadline)
+        if hasHistory { (header.createRevision, header.version) = (revision + 1, 1) }
         if let place = place(of: key) {
-            if let own = changes[place].record {
-                (record.createRevision, record.version) = (own.createRevision, own.version)
+            if let own = changes[place].record?.header {
+                (header.createRevision, header.version) = (own.createRevision, own.version)
             }
             bytesWritten += value.count - (changes[place].record?.value.count ?? 0)
-            changes[place].record = record
+            changes[place].record = HeldRecord(header, scratch.keep(value))
             return try checkSize()
         }
-        let reads = hasHistory || lease != 0 || lastRead?.key == key
+        let reads = hasHistory || lease != 0 || lastRead?.key.equals(key) == true
         let previous = reads ? try storedRecord(of: key) : nil
         if hasHistory, let previous, !previous.isExpired(at: now) {
-            (record.createRevision, record.version) = (previous.createRevision, previous.version + 1)
+            (header.createRevision, header.version) = (previous.header.createRevision, previous.header.version + 1)
         }
-        add(Change(key: key, previous: previous, wasRead: reads, record: record))
+        let record = HeldRecord(header, scratch.keep(value))
+        add(Change(key: scratch.keep(key), previous: previous, wasRead: reads, record: record))
         try checkSize()
     }
 
-    func delete(_ record: KeyRecord) throws(KeyspaceError) {
-        guard let place = place(of: record.key) else {
-            add(Change(key: record.key, previous: record, wasRead: true))
+    func delete(key: UnsafeRawBufferPointer, _ record: HeldRecord) throws(KeyspaceError) {
+        guard let place = place(of: key) else {
+            add(Change(key: scratch.keep(key), previous: record, wasRead: true))
             return try checkSize()
         }
         bytesWritten -= changes[place].record?.value.count ?? 0
         changes[place].record = nil
         guard !changes[place].wasRead else { return }
         // A blind put came first. The deletion has an event only if the key existed before that.
-        var previous = try storedRecord(of: record.key)
-        previous?.value = []
+        var previous = try storedRecord(of: key)
+        previous?.value = .empty
         (changes[place].previous, changes[place].wasRead) = (previous, true)
     }
 
-    func pendingBytes(of key: [UInt8]) -> Int? {
-        place(of: key).flatMap { changes[$0].record }.map { key.count + $0.value.count }
+    func pendingBytes(of key: UnsafeRawBufferPointer) -> Int? {
+        place(of: key).flatMap { changes[$0].record?.value.count }.map { key.count + $0 }
     }
 
-    func releaseValue(of key: [UInt8]) -> Int {
+    func releaseValue(of key: UnsafeRawBufferPointer) -> Int {
         guard let place = place(of: key), let count = changes[place].record?.value.count else { return 0 }
-        changes[place].record?.value = []
+        changes[place].record?.value = .empty
         bytesWritten -= count
         return count
     }
@@ -212,7 +237,7 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     private func clear(_ database: KeyDatabase) throws(KeyspaceError) {
-        let (kept, earlier) = (changes.filter { KeyDatabase(ofRow: $0.key) != database }, cleared)
+        let (kept, earlier) = (changes.filter { $0.database != database }, cleared)
         removeAll()
         cleared = earlier.filter { $0 != database } + [database]
         for change in kept { add(change) }
@@ -247,7 +272,7 @@ final class CommandWriter: KeyspaceWriter {
         let (from, to) = database.rows(from: [], to: nil)
         try forEachRecord(from: from, to: to, at: nil, withValues: hasHistory) { (record) throws(KeyspaceError) in
             records.append(record)
-            bytes += Self.size(of: record.key) + record.value.count
+            bytes += Self.size(ofKey: record.key.count) + record.value.count
             fits =
                 records.count <= KeyspaceLimits.keysDeletedMax && bytes <= limits.deletionStep.bytesWritten
                 && !hasFilledStep
@@ -258,18 +283,18 @@ final class CommandWriter: KeyspaceWriter {
 
     func charge(rows count: Int, bytes: Int) throws(KeyspaceError) { try rows.count(rows: count, bytes: bytes) }
 
-    private func storedRecord(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {
-        guard !isCleared(key) else { return nil }
-        if let lastRead, lastRead.key == key { return lastRead.record }
-        let record = try base.record(of: key, at: nil)
-        lastRead = (key, record)
+    private func storedRecord(of key: UnsafeRawBufferPointer) throws(KeyspaceError) -> HeldRecord? {
+        guard !isCleared(KeyDatabase(ofRow: key)) else { return nil }
+        if lastRead?.key.equals(key) == true { return lastRead?.record }
+        let record = try base.record(of: key, isCopied: true) { scratch.keep($0) }
+        lastRead = (scratch.keep(key), record)
         return record
     }
 
-    private func place(of key: [UInt8]) -> Int? {
-        guard places.isEmpty else { return places[key] }
+    private func place(of key: UnsafeRawBufferPointer) -> Int? {
+        guard changes.count <= Self.searchedMax else { return places[.lent(key)] }
         // Keys often share their beginning.
-        return changes.indices.first { changes[$0].key.last == key.last && changes[$0].key == key }
+        return changes.indices.first { changes[$0].key.withBytes { $0.last == key.last && $0.hasSameBytes(as: key) } }
     }
 
     private func add(_ change: consuming Change) {
@@ -277,8 +302,8 @@ final class CommandWriter: KeyspaceWriter {
         // keeps no history, so further values are dropped.
         if !hasHistory || rows.limit == nil && previousBytes > limits.historyBatchBytes { change.dropPreviousValue() }
         previousBytes += change.previous?.value.count ?? 0
-        bytesWritten +=
-            Self.size(of: change.key) + (change.previous?.value.count ?? 0) + (change.record?.value.count ?? 0)
+        bytesWritten += Self.size(ofKey: change.key.count)
+        bytesWritten += (change.previous?.value.count ?? 0) + (change.record?.value.count ?? 0)
         changes.append(change)
         guard changes.count > Self.searchedMax else { return }
         for place in places.count..<changes.count { places[changes[place].key] = place }
@@ -291,5 +316,5 @@ final class CommandWriter: KeyspaceWriter {
     }
 
     /// The bytes that a change of a key counts, without its values.
-    static func size(of key: some Collection<UInt8>) -> Int { key.count * rowsPerKey + overheadBytes }
+    private static func size(ofKey bytes: Int) -> Int { bytes * rowsPerKey + overheadBytes }
 }

@@ -82,31 +82,24 @@ final class EntryRows: RowSource {
         try self.count(rows: count / Self.writesPerRow + sorted + 1, bytes: 0)
     }
 
-    func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
-        var value: [UInt8]?
-        try withRow(key, isCopied: true) { value = Array($0) }
-        return value
-    }
-
-    func withRow(_ key: [UInt8], isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void) throws(KeyspaceError) {
+    func withRow(
+        _ key: UnsafeRawBufferPointer, isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void
+    ) throws(KeyspaceError) {
         var bytes = 0
-        // The key is only read during the call.
-        try key.span.bytes.withUnsafeBytes { (key) throws(KeyspaceError) in
-            try peek(key) { value in
-                guard let value else { return }
-                bytes = value.count
-                body(value)
-            }
+        try find(key) { value in
+            guard let value else { return }
+            bytes = value.count
+            body(value)
         }
         try count(rows: 1, bytes: bytes)
     }
 
-    /// Shows a row without a copy, and counts nothing. The bytes are valid until `body` returns.
-    func peek(_ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) throws(KeyspaceError) {
+    /// The bytes are valid until `body` returns.
+    private func find(_ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) throws(KeyspaceError) {
         catchUp()
         if !writes.isEmpty, let place = place(of: key, hash: KeyDigest(key)) {
             batch.bytes.withUnsafeBytes { bytes in body(writes[place].value.map { .init(rebasing: bytes[$0]) }) }
-        } else if isInDeletedSpan(key) {
+        } else if !deletedSpans.isEmpty, isInDeletedSpan(key) {
             body(nil)
         } else if !store.withValueInMemory(of: key, body) {
             let value: [UInt8]?
@@ -156,14 +149,9 @@ final class EntryRows: RowSource {
         while continues, next < own.count { try visitOwn() }
     }
 
-    /// Counts reads that are known to be within the limit.
-    func add(rows: Int, bytes: Int) {
+    func count(rows: Int, bytes: Int) throws(KeyspaceError) {
         rowsRead += rows
         bytesRead += bytes
-    }
-
-    func count(rows: Int, bytes: Int) throws(KeyspaceError) {
-        add(rows: rows, bytes: bytes)
         guard let limit, rowsRead > limit.rowsRead || bytesRead > limit.bytesRead else { return }
         throw .refused(.tooLarge("the request reads too much for one step of the log; split it"))
     }
@@ -188,8 +176,8 @@ final class EntryRows: RowSource {
 
     /// Indexes the operations that were added to the batch since the last read.
     private func catchUp() {
+        guard indexedBytes < batch.bytes.count else { return }
         let bytes = batch.bytes
-        guard indexedBytes < bytes.count else { return }
         // Only positions are kept.
         bytes.withUnsafeBytes { buffer in
             func range(of part: UnsafeRawBufferPointer) -> Range<Int> {
@@ -232,20 +220,6 @@ final class EntryRows: RowSource {
         }
         return candidate
     }
-}
-
-/// The hash of a key, with the process's secret seed. A dictionary takes it as it is, instead of hashing it again.
-struct KeyDigest: Hashable {
-    private let value: Int
-
-    init(_ key: UnsafeRawBufferPointer) {
-        var hasher = Hasher()
-        hasher.combine(bytes: key)
-        value = hasher.finalize()
-    }
-
-    // swift-format-ignore: NoLeadingUnderscores
-    func _rawHashValue(seed: Int) -> Int { value }
 }
 
 extension WriteBatch {

@@ -42,16 +42,17 @@ struct HistoryWriter {
         assert(pending.changes.last?.revision ?? 0 <= state.revision, "the history is in the order of revisions")
         isFull = isFull || rows.batch.bytes.count > limits.historyBatchBytes || pendingKeyBytes > Self.keyBytesMax
         guard !isFull else { return false }
-        var bytes = change.key.count + Self.overheadBytes
+        let key = change.key.array
+        var bytes = key.count + Self.overheadBytes
         if let previous = change.previous {
-            let row = KeyspaceRows.old(change.key, endedBy: state.revision)
-            rows.batch.putRecord(previous, as: row, marker: state.marker)
+            let row = KeyspaceRows.old(key, endedBy: state.revision)
+            row.withUnsafeBytes { rows.batch.putRecord(previous, as: $0, marker: state.marker) }
             bytes += row.count + previous.value.count
         }
         pending.changes.append(
-            ChangesRow.Change(revision: state.revision, kind: change.record == nil ? .delete : .put, key: change.key))
+            ChangesRow.Change(revision: state.revision, kind: change.record == nil ? .delete : .put, key: key))
         pending.bytes += UInt64(bytes)
-        pendingKeyBytes += change.key.count
+        pendingKeyBytes += key.count
         return true
     }
 

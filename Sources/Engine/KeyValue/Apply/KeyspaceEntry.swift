@@ -4,6 +4,9 @@ import Storage
 
 /// The keys while one entry is applied.
 struct KeyspaceEntry {
+    /// A request's revision, and its encoded ``KeyspaceAnswer``.
+    typealias Answer = (revision: UInt64, bytes: [UInt8])
+
     private(set) var state: KeyspaceState
     /// The entry's changes, for the watches.
     private(set) var events: ChangeList
@@ -75,27 +78,22 @@ struct KeyspaceEntry {
             if kind == .put, !state.hasHistory { return putBlind(key: key, value: value, deadline: deadline) }
             begin()
             if kind == .put {
-                try writer.put(key: [UInt8](key), value: [UInt8](value), lease: 0, deadline: deadline)
-            } else if let record = try writer.record(of: [UInt8](key), at: nil) {
-                try writer.delete(record)
+                try writer.put(key: key, value: .lent(value), lease: 0, deadline: deadline)
+            } else if let record = try writer.record(of: key, withValue: true) {
+                try writer.delete(key: key, record)
             }
             if !commit() { state.revision += 1 }
         }
         return first
     }
 
-    /// Writes a record without reading or allocating.
+    /// Writes a record and its event under the next revision, without reading. History must be off.
     private mutating func putBlind(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, deadline: Int64?) {
-        putRecord(key: key, value: value, deadline: deadline)
-        if let deadline { putDue(key, deadline: deadline, isBlind: true) }
-    }
-
-    /// Writes a record and its event under the next revision. History must be off.
-    private mutating func putRecord(key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, deadline: Int64?) {
         state.revision += 1
         let header = ValueHeader(modRevision: state.revision, deadline: deadline)
         rows.batch.putRecord(key: key, header: header, marker: state.marker, value: value)
-        events.put(key: key, value: value, revision: state.revision, deadline: deadline)
+        events.add(key: key, HeldRecord(header, .lent(value)), previous: nil, at: state.revision)
+        if let deadline { putDue(key, deadline: deadline, isBlind: true) }
     }
 
     /// Runs `body`, and commits its changes to the writer under one revision.
@@ -115,17 +113,41 @@ struct KeyspaceEntry {
     /// - Returns: nil if the entry has no capacity left for the request or its answer. No live key has changed then.
     mutating func perform(
         _ request: KeyspaceRequest, countsValuesOnce: Bool, answerCapacity: Int
-    ) throws(KeyspaceError) -> (revision: UInt64, bytes: [UInt8])? {
+    ) throws(KeyspaceError) -> Answer? {
+        try perform(readsStore: request.readsStore, isWhole: request.isWhole, answerCapacity: answerCapacity) {
+            (entry) throws(KeyspaceError) in
+            if let problem = request.problem { throw .refused(problem) }
+            return try entry.evaluate(request, countsValuesOnce: countsValuesOnce)
+        }
+    }
+
+    mutating func perform(
+        _ steps: EncodedSteps, countsValuesOnce: Bool, answerCapacity: Int
+    ) throws(KeyspaceError) -> Answer? {
+        try perform(readsStore: steps.traits.contains(.reads), isWhole: steps.isWhole, answerCapacity: answerCapacity) {
+            (entry) throws(KeyspaceError) in
+            let keys = LiveKeys(
+                entry.writer, writer: entry.writer, time: entry.time, countsValuesOnce: countsValuesOnce)
+            return try steps.lend { all in
+                Result { () throws(KeyspaceError) in try all.apply(to: keys, isWhole: steps.isWhole) }
+            }.get()
+        }
+    }
+
+    @inline(__always)  // two callers, each with its closure
+    private mutating func perform(
+        readsStore: Bool, isWhole: Bool, answerCapacity: Int,
+        evaluate: (inout KeyspaceEntry) throws(KeyspaceError) -> KeyspaceAnswer.Outcome
+    ) throws(KeyspaceError) -> Answer? {
         let work = rows.work
         let isCrowded = work.exceeds(limits.entry)
-        if isCrowded, work.exceeds(limits.entry + limits.entry), request.readsStore || state.hasHistory { return nil }
+        if isCrowded, work.exceeds(limits.entry + limits.entry), readsStore || state.hasHistory { return nil }
         rows.allow(isCrowded ? limits.smallRequest : limits.request)
         defer { rows.allow(nil) }
-        begin(countsOnlyPasses: request.isWhole)
+        begin(countsOnlyPasses: isWhole)
         var outcome: KeyspaceAnswer.Outcome
         do throws(KeyspaceError) {
-            if let problem = request.problem { throw .refused(problem) }
-            outcome = try evaluate(request, countsValuesOnce: countsValuesOnce)
+            outcome = try evaluate(&self)
         } catch {
             guard case .refused(let refusal) = error else { throw error }
             if isCrowded, case .tooLarge = refusal { return nil }
@@ -139,38 +161,6 @@ struct KeyspaceEntry {
         commit()
         assert(state.revision == revision, "an answer names the revision of its changes")
         return (revision, bytes)
-    }
-
-    /// Performs a conditional put as ``perform(_:countsValuesOnce:answerCapacity:)`` would, but copies nothing.
-    /// - Returns: nil if it meets history, a lease, an expired key, a limit or a failure. Nothing has changed then.
-    mutating func performInPlace(_ put: BorrowedPut) -> (revision: UInt64, bytes: [UInt8])? {
-        let (end, overflow) = now.addingReportingOverflow(put.milliseconds ?? 0)
-        guard !state.hasHistory, !overflow, !rows.work.exceeds(limits.entry) else { return nil }
-        var cost = Work(rowsRead: 1, bytesWritten: CommandWriter.size(of: put.key) + put.value.count)
-        var old: ValueHeader?
-        var holds = put.condition.holds(for: nil)
-        let read: Void? = try? rows.peek(put.key) { stored in
-            guard let stored else { return }
-            let (header, start) = state.header(of: stored)
-            (old, cost.bytesRead) = (header, stored.count)
-            holds = put.condition.holds(for: UnsafeRawBufferPointer(rebasing: stored[start...]))
-        }
-        guard read != nil, old?.lease ?? 0 == 0, time.expiry <= old?.deadline ?? .max, !cost.exceeds(limits.request)
-        else { return nil }
-        rows.add(rows: cost.rowsRead, bytes: cost.bytesRead)
-        if holds {
-            let deadline = put.milliseconds == nil ? nil : end
-            putRecord(key: put.key, value: put.value, deadline: deadline)
-            if deadline != old?.deadline {
-                if let old = old?.deadline {
-                    KeyspaceRows.due(put.key, at: DuePosition(put.key, deadline: old), into: &dueRow)
-                    rows.batch.deleteRow(key: dueRow)
-                }
-                if let deadline { putDue(put.key, deadline: deadline, isBlind: false) }
-            }
-        }
-        let answer = KeyspaceAnswer(revision: state.revision, now: now, outcome: holds ? .putWritten : .putNotWritten)
-        return (state.revision, answer.encoded)
     }
 
     /// A refusal is thrown before anything but the writer has changed.
@@ -211,7 +201,7 @@ struct KeyspaceEntry {
         case .dropDeadlines(let keys):
             for due in keys where !writer.hasFilledStep {
                 guard KeyValueLimits.check(key: KeyDatabase.key(ofRow: due.key)) == nil else { throw Self.forbidden }
-                if !due.isNeeded(by: try writer.record(of: due.key, at: nil)) { rows.batch.deleteRow(key: due.row) }
+                if !due.isNeeded(by: try writer.record(of: due.key)) { rows.batch.deleteRow(key: due.row) }
             }
         }
         return UInt64(bitPattern: now)
@@ -220,7 +210,7 @@ struct KeyspaceEntry {
     private mutating func expire(_ keys: [DueKey]) throws(KeyspaceError) {
         for due in keys where !writer.hasFilledStep {
             guard KeyValueLimits.check(key: KeyDatabase.key(ofRow: due.key)) == nil else { throw Self.forbidden }
-            let record = try writer.record(of: due.key, at: nil)
+            let record = try writer.record(of: due.key)
             if let record, record.isExpired(at: time.expiry) { try writer.delete(record) }
             // The row of the record's own deadline goes with the record.
             guard due.deadline < time.expiry, due.deadline != record?.deadline else { continue }
@@ -269,27 +259,30 @@ struct KeyspaceEntry {
     private mutating func commit() -> Bool {
         guard writer.hasChanges else { return false }
         state.revision += 1
+        let (writer, isCleared) = (writer, writer.isCleared)
         for database in writer.cleared { deleteAllRows(of: database) }
         for change in writer.changes {
-            store(change)
-            if !writer.isCleared { report(change) }
+            change.key.withBytes { key in
+                store(change, at: key)
+                if !isCleared { report(change, at: key) }
+            }
         }
-        if writer.isCleared { startHistoryAgain() }
+        if isCleared { startHistoryAgain() }
         history.endRevision(state: &state)
         writer.removeAll()
         return true
     }
 
     /// Writes a record with its `due` and `attached` rows. Those of the replaced record go, if it was read.
-    private mutating func store(_ change: CommandWriter.Change) {
-        let (key, old, new): ([UInt8], KeyRecord?, KeyRecord?) = (change.key, change.previous, change.record)
-        if let new {
+    private mutating func store(_ change: CommandWriter.Change, at key: UnsafeRawBufferPointer) {
+        let (old, new): (ValueHeader?, ValueHeader?) = (change.previous?.header, change.record?.header)
+        if let record = change.record, let new {
             assert(new.modRevision == state.revision, "a record has the revision of the command that writes it")
             assert(
                 state.hasHistory
                     ? new.createRevision == new.modRevision || new.createRevision == old?.createRevision
                     : new.createRevision == 0, "with history, a put creates a key or keeps its create revision")
-            rows.batch.putRecord(new, as: key, marker: state.marker)
+            rows.batch.putRecord(record, as: key, marker: state.marker)
         } else {
             if old != nil { rows.batch.deleteRow(key: key) }
             rows.batch.putRow(
@@ -297,16 +290,16 @@ struct KeyspaceEntry {
                 value: KeyspaceRows.deletedValue(state.revision))
         }
         if old?.deadline != new?.deadline {
-            if let deadline = old?.deadline { rows.batch.deleteRow(key: KeyspaceRows.due(key, deadline: deadline)) }
-            if let deadline = new?.deadline {
-                // The buffer is copied.
-                key.withUnsafeBytes { putDue($0, deadline: deadline, isBlind: !change.wasRead) }
+            if let deadline = old?.deadline {
+                KeyspaceRows.due(key, at: DuePosition(key, deadline: deadline), into: &dueRow)
+                rows.batch.deleteRow(key: dueRow)
             }
+            if let deadline = new?.deadline { putDue(key, deadline: deadline, isBlind: !change.wasRead) }
         }
         let (oldLease, newLease): (Int64, Int64) = (old?.lease ?? 0, new?.lease ?? 0)
         guard oldLease != newLease else { return }
-        if oldLease != 0 { rows.batch.deleteRow(key: KeyspaceRows.attached(key, to: oldLease)) }
-        if newLease != 0 { rows.batch.putRow(key: KeyspaceRows.attached(key, to: newLease), value: []) }
+        if oldLease != 0 { rows.batch.deleteRow(key: KeyspaceRows.attached(Array(key), to: oldLease)) }
+        if newLease != 0 { rows.batch.putRow(key: KeyspaceRows.attached(Array(key), to: newLease), value: []) }
     }
 
     private mutating func putDue(_ key: UnsafeRawBufferPointer, deadline: Int64, isBlind: Bool) {
@@ -319,19 +312,14 @@ struct KeyspaceEntry {
     }
 
     /// Adds a change to the history and to the events.
-    private mutating func report(_ change: CommandWriter.Change) {
-        guard change.previous != nil || change.record != nil, KeyDatabase(ofRow: change.key) == .zero else { return }
+    private mutating func report(_ change: CommandWriter.Change, at key: UnsafeRawBufferPointer) {
+        guard change.record != nil || change.previous != nil, KeyDatabase(ofRow: key) == .zero else { return }
         if state.hasHistory, !history.add(change, state: state) {
             hasLostHistory = true
             state.oldestRevision = state.revision
             return events.interrupt(at: state.revision)
         }
-        let previous = state.hasHistory ? change.previous : nil
-        if let record = change.record {
-            events.put(record, previous: previous)
-        } else {
-            events.delete(key: change.key, revision: state.revision, previous: previous)
-        }
+        events.add(key: key, change.record, previous: state.hasHistory ? change.previous : nil, at: state.revision)
     }
 
     /// The `due` and `attached` rows of all databases lie together. They are hints, so they may stay.
@@ -354,25 +342,9 @@ struct KeyspaceEntry {
     }
 }
 
-extension BorrowedPut.Condition {
-    fileprivate func holds(for value: UnsafeRawBufferPointer?) -> Bool {
-        switch self {
-        case .always: true
-        case .absent: value == nil
-        case .present: value != nil
-        case .value(let compared): value?.hasSameBytes(as: compared) == true
-        }
-    }
-}
-
 extension WriteBatch {
     /// Adds a row that holds a record with its header.
-    mutating func putRecord(_ record: KeyRecord, as row: [UInt8], marker: UInt64) {
-        // Both buffers are copied.
-        row.withUnsafeBytes { row in
-            record.value.withUnsafeBytes {
-                putRecord(key: row, header: ValueHeader(record), marker: marker, value: $0)
-            }
-        }
+    mutating func putRecord(_ record: HeldRecord, as row: UnsafeRawBufferPointer, marker: UInt64) {
+        record.value.withBytes { putRecord(key: row, header: record.header, marker: marker, value: $0) }
     }
 }

@@ -63,7 +63,7 @@ struct LeaseWriter {
             let isFirst = detached.isEmpty && writer.changes.isEmpty
             hasMore = !isFirst && (writer.hasFilledStep || detachedBytes > limits.deletionStep.bytesWritten)
             guard !hasMore else { return false }
-            guard let record = try writer.record(of: key, at: nil), record.lease == lease.id else {
+            guard let record = try writer.record(of: key), record.lease == lease.id else {
                 detached.append(key)
                 detachedBytes += key.count
                 return true

@@ -49,11 +49,11 @@ struct ReadForecast {
 
     private mutating func note(_ command: KeyValueCommand) -> Bool {
         switch command.action {
-        case .increment(let key, _): note(key: key)
+        case .increment(let key, _): key.withUnsafeBytes { note(key: $0) }
         case .deleteCounting(let keys): keys.allSatisfy { note(key: $0) }
         case .write(let batch), .expiringWrite(let batch, _): note(batch)
-        case .conditionalPut(let put): put.withPut { note(key: $0.key) && note(putOf: $0.value.count) } == true
         // The answer to a repeated request is in a row.
+        case .steps(let steps): command.session == nil && steps.lend { $0.allSatisfy { note($0) } }
         case .request(.transaction(let transaction)): command.session == nil && note(transaction)
         case .openSession, .openOwnedSession, .closeSession: true
         case .request, .maintenance: false
@@ -81,20 +81,25 @@ struct ReadForecast {
     }
 
     private mutating func note(_ step: TransactionStep) -> Bool {
+        if let isKnown = step.withKeyStep({ note($0) }) { return isKnown }
         switch step {
-        case .put(let put):
-            return put.lease ?? 0 == 0 && note(putOf: put.value?.count ?? 0) && (put.isBlind || note(key: put.key))
-        case .range(let query):
-            guard case .key(let key) = query.range else { return false }
-            return note(key: key)
-        case .delete(.key(let key), _, _), .increment(let key, _), .expire(let key, _, _): return note(key: key)
-        case .append(let key, let suffix):
-            editBytes += suffix.count
-            return note(key: key)
-        case .overwrite(let key, let offset, let bytes):
-            return offset <= Self.bytesMax && note(putOf: offset + bytes.count) && note(key: key)
+        case .range(let query): if case .key(let key) = query.range { return note(key: key) } else { return false }
         case .transaction(let nested): return note(nested)
         default: return false
+        }
+    }
+
+    private mutating func note(_ step: KeyStep) -> Bool {
+        switch step.action {
+        case .put(let put):
+            return put.lease ?? 0 == 0 && note(putOf: step.operand.count) && (step.isBlind || note(key: step.key))
+        case .read, .delete, .increment, .expire: return note(key: step.key)
+        case .append:
+            editBytes += step.operand.count
+            return note(key: step.key)
+        case .overwrite(let offset):
+            return offset <= Self.bytesMax && note(putOf: offset + step.operand.count) && note(key: step.key)
+        case .incrementDecimal, .copy: return false
         }
     }
 

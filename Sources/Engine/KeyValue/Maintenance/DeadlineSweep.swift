@@ -34,7 +34,7 @@ struct DeadlineSweep {
         restUntil = begun + Self.pauses.lowerBound
         let rows = try keys.dueKeys(after: position, before: .max, limit: KeyMaintenance.keysMax)
         var stale: [DueKey] = []
-        for due in rows where !due.isNeeded(by: try keys.record(of: due.key, at: nil)) { stale.append(due) }
+        for due in rows where !due.isNeeded(by: try keys.record(of: due.key)) { stale.append(due) }
         (position, keptCount) = (rows.last, keptCount + UInt64(rows.count - stale.count))
         let end = clock()
         if position != nil { restUntil = end + max((end - begun) * Self.restFactor, Self.restMin) }

@@ -121,7 +121,7 @@ package final class KeyCensus: Sendable {
             (row, _) throws(KeyspaceError) in
             rows += 1
             guard let due = KeyspaceRows.parseDue(row), KeyDatabase(ofRow: due.key) == .zero,
-                seen.insert(due.position.hash).inserted, let record = try keys.record(of: due.key, at: nil)
+                seen.insert(due.position.hash).inserted, let record = try keys.record(of: due.key)
             else { return true }
             count.add(deadline: record.deadline, now: now)
             rows += 1 + record.value.count / 1024

@@ -21,7 +21,9 @@ package struct KeyDatabase: RawRepresentable, Hashable, Sendable {
     private init(number: UInt8) { rawValue = number }
 
     /// The database of a key's row; 0 for every row outside ``rows``.
-    init(ofRow row: [UInt8]) {
+    init(ofRow row: [UInt8]) { self = row.withUnsafeBytes { KeyDatabase(ofRow: $0) } }
+
+    init(ofRow row: UnsafeRawBufferPointer) {
         let isNumbered = row.first == 0 && row.count > Self.prefix.count && row.starts(with: Self.prefix)
         self = isNumbered ? KeyDatabase(rawValue: row[Self.prefix.count]) ?? .zero : .zero
     }
@@ -33,6 +35,14 @@ package struct KeyDatabase: RawRepresentable, Hashable, Sendable {
 
     /// The row of a key.
     func row(of key: [UInt8]) -> [UInt8] { self == .zero ? key : Self.prefix + [rawValue] + key }
+
+    /// Lends the row of a key.
+    @inline(__always)  // database 0 only forwards
+    func withRow<Value>(
+        of key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer) throws(KeyspaceError) -> Value
+    ) throws(KeyspaceError) -> Value {
+        self == .zero ? try body(key) : try row(of: Array(key)).lend(body)
+    }
 
     /// The rows of the keys from `from` to `to` (excluded; nil for no end). The first bound lies in this database.
     func rows(from: [UInt8], to: [UInt8]?) -> (from: [UInt8], to: [UInt8]?) {

@@ -153,10 +153,11 @@ package struct RangeQuery: Hashable, Sendable {
     /// Asks for a smaller page than ``KeyspaceLimits`` allows. It is not encoded, so a command of the log ignores it.
     package var pageBytesMax: Int = .max
 
-    package init(_ range: KeyRange, limit: Int = 0, content: Content = .records) {
+    package init(_ range: KeyRange, limit: Int = 0, content: Content = .records, part: ValuePart? = nil) {
         self.range = range
         self.limit = limit
         self.content = content
+        self.part = part
     }
 
     /// Whether the store ended a page because of its own limits, and not at the query's.

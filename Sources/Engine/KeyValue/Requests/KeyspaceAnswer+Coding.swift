@@ -24,18 +24,6 @@ extension KeyspaceAnswer {
     }
 }
 
-extension KeyspaceAnswer.Outcome {
-    /// The outcomes of a conditional put, which are shared so that none allocates.
-    static let putWritten: Self = .transaction(succeeded: true, results: [.put(isWritten: true, previous: nil)])
-    static let putNotWritten: Self = .transaction(succeeded: true, results: [.put(isWritten: false, previous: nil)])
-
-    fileprivate static let shared: [(outcome: Self, encoded: [UInt8])] = [putWritten, putNotWritten].map { outcome in
-        var writer = KeyspaceFieldWriter()
-        writer.outcome(outcome)
-        return (outcome, writer.bytes)
-    }
-}
-
 extension KeyRecord {
     /// An upper bound of the record's size in an encoded answer.
     var answerBytes: Int { key.count + value.count + 64 }
@@ -162,8 +150,7 @@ extension KeyspaceFieldWriter {
 
 extension KeyspaceFieldReader {
     fileprivate mutating func outcome() throws -> KeyspaceAnswer.Outcome {
-        for known in KeyspaceAnswer.Outcome.shared where takeRest(if: known.encoded) { return known.outcome }
-        return switch try choice() as OutcomeKind {
+        switch try choice() as OutcomeKind {
         case .transaction: try .transaction(succeeded: flag(), results: results(depth: 1))
         case .lease:
             try .lease(

@@ -55,7 +55,7 @@ struct KeyspaceFieldReader {
     ) -> Value? {
         beginning(of: bytes) { reader in
             let value = try body(&reader)
-            guard reader.rest.isEmpty else { throw Malformed() }
+            guard reader.isAtEnd else { throw Malformed() }
             return value
         }
     }
@@ -72,12 +72,7 @@ struct KeyspaceFieldReader {
 
     private init(_ bytes: UnsafeRawBufferPointer) { rest = bytes }
 
-    /// Reads all that is left, if it is exactly these bytes.
-    mutating func takeRest(if bytes: [UInt8]) -> Bool {
-        guard rest.count == bytes.count, rest.elementsEqual(bytes) else { return false }
-        _ = take(rest.count)
-        return true
-    }
+    var isAtEnd: Bool { rest.isEmpty }
 
     /// `count` must not exceed what is left.
     @inline(__always)  // runs for each byte
@@ -103,9 +98,15 @@ struct KeyspaceFieldReader {
         return value
     }
 
+    @inline(__always)  // most numbers have one byte
     mutating func number() throws -> UInt64 {
-        var value: UInt64 = 0
-        for shift in stride(from: 0, through: 63, by: 7) {
+        let first = try byte()
+        return first < 0x80 ? UInt64(first) : try number(beginning: first)
+    }
+
+    private mutating func number(beginning first: UInt8) throws -> UInt64 {
+        var value = UInt64(first & 0x7F)
+        for shift in stride(from: 7, through: 63, by: 7) {
             let next = try byte()
             guard shift < 63 || next <= 1 else { break }
             value |= UInt64(next & 0x7F) << shift
@@ -121,10 +122,10 @@ struct KeyspaceFieldReader {
 
     mutating func integer() throws -> Int { Int(try signed()) }
 
-    mutating func string() throws -> [UInt8] {
-        let count = try length()
-        return Array(take(count))
-    }
+    mutating func string() throws -> [UInt8] { Array(try lentString()) }
+
+    /// The bytes are valid as long as the reader's.
+    mutating func lentString() throws -> UnsafeRawBufferPointer { take(try length()) }
 
     mutating func optional<Value>(_ read: (inout KeyspaceFieldReader) throws -> Value) throws -> Value? {
         try flag() ? read(&self) : nil
@@ -147,7 +148,7 @@ struct KeyspaceFieldReader {
     }
 
     /// The length of a string or a list, whose elements take at least one byte each.
-    private mutating func length() throws -> Int {
+    mutating func length() throws -> Int {
         let count = try number()
         guard count <= UInt64(rest.count) else { throw Malformed() }
         return Int(count)

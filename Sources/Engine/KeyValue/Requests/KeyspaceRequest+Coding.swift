@@ -45,7 +45,7 @@ private enum TargetKind: UInt8 {
 }
 
 /// The last byte of a transaction: bit 0 is `seesEarlierSteps`, and bit 1 is `isWhole`.
-private enum TransactionOptions: UInt8 {
+enum TransactionOptions: UInt8 {
     case plain, seesEarlierSteps, whole, wholeAndSeesEarlierSteps
 
     init(of transaction: KeyTransaction) {
@@ -57,10 +57,6 @@ private enum TransactionOptions: UInt8 {
         }
     }
 }
-
-enum ExpiryKind: UInt8 { case never, unchanged, after, at }
-
-enum ConditionKind: UInt8 { case always, absent, present, value }
 
 extension KeyspaceFieldWriter {
     fileprivate mutating func request(_ request: KeyspaceRequest) {
@@ -141,49 +137,19 @@ extension KeyspaceFieldWriter {
     }
 
     private mutating func step(_ step: TransactionStep) {
+        guard step.withKeyStep({ self.step($0) }) == nil else { return }
         switch step {
         case .range(let own):
             choice(own.part == nil ? StepKind.range : StepKind.part)
-            query(own)
-            if let wanted = own.part { part(wanted) }
-        case .put(let own):
-            choice(StepKind.put)
-            put(own)
-        case .delete(let keys, let ifValue, let returnsPrevious):
+            range(own.range)
+            options(of: own)
+        case .delete(let span, let ifValue, let returnsPrevious):
             choice(StepKind.delete)
-            range(keys)
+            range(span)
             optional(ifValue) { $0.string($1) }
             flag(returnsPrevious)
         case .deleteAll:
             choice(StepKind.deleteAll)
-        case .increment(let key, let amount):
-            choice(StepKind.increment)
-            string(key)
-            signed(amount)
-        case .incrementDecimal(let key, let amount):
-            choice(StepKind.incrementDecimal)
-            string(key)
-            string(amount)
-        case .append(let key, let suffix):
-            choice(StepKind.append)
-            string(key)
-            string(suffix)
-        case .overwrite(let key, let offset, let patch):
-            choice(StepKind.overwrite)
-            string(key)
-            integer(offset)
-            string(patch)
-        case .expire(let key, let when, let conditions):
-            choice(StepKind.expire)
-            string(key)
-            expiry(when)
-            choice(conditions)
-        case .copy(let source, let target, let replaces, let deletesSource):
-            choice(StepKind.copy)
-            string(source)
-            string(target)
-            flag(replaces)
-            flag(deletesSource)
         case .anyKey(let seed):
             choice(StepKind.anyKey)
             number(seed)
@@ -200,11 +166,13 @@ extension KeyspaceFieldWriter {
             self.step(.copy(from: source, to: target, replaces: replaces, deletesSource: deletesSource))
         case .deleteEveryDatabase:
             choice(StepKind.deleteEveryDatabase)
+        case .put, .increment, .incrementDecimal, .append, .overwrite, .expire, .copy:
+            preconditionFailure("a step on one key is written above")
         }
     }
 
-    private mutating func query(_ query: RangeQuery) {
-        range(query.range)
+    /// Writes all of a query but its range.
+    mutating func options(of query: RangeQuery) {
         integer(query.limit)
         choice(query.content)
         number(query.revision)
@@ -213,6 +181,7 @@ extension KeyspaceFieldWriter {
         flag(query.isDescending)
         revisions(query.modRevisions)
         revisions(query.createRevisions)
+        if let wanted = query.part { part(wanted) }
     }
 
     private mutating func part(_ part: ValuePart) {
@@ -226,35 +195,6 @@ extension KeyspaceFieldWriter {
     private mutating func revisions(_ revisions: ClosedRange<UInt64>) {
         number(revisions.lowerBound)
         number(~revisions.upperBound)
-    }
-
-    private mutating func put(_ put: KeyPut) {
-        string(put.key)
-        optional(put.value) { $0.string($1) }
-        expiry(put.expiry)
-        optional(put.lease) { $0.signed($1) }
-        switch put.condition {
-        case .always: choice(ConditionKind.always)
-        case .absent: choice(ConditionKind.absent)
-        case .present: choice(ConditionKind.present)
-        case .value(let value):
-            choice(ConditionKind.value)
-            string(value)
-        }
-        flag(put.returnsPrevious)
-    }
-
-    private mutating func expiry(_ expiry: KeyExpiry) {
-        switch expiry {
-        case .never: choice(ExpiryKind.never)
-        case .unchanged: choice(ExpiryKind.unchanged)
-        case .after(let milliseconds):
-            choice(ExpiryKind.after)
-            signed(milliseconds)
-        case .at(let milliseconds):
-            choice(ExpiryKind.at)
-            signed(milliseconds)
-        }
     }
 
     private mutating func range(_ range: KeyRange) {
@@ -342,33 +282,27 @@ extension KeyspaceFieldReader {
             let (database, inner): (KeyDatabase, StepKind) = try (choice(), choice())
             guard inner == .copy else { throw Malformed() }
             return try .copyToDatabase(database, from: string(), to: string(), replaces: flag(), deletesSource: flag())
-        case .range: return try .range(query())
-        case .part:
-            var own = try query()
-            own.part = try flag() ? .bytes(start: signed(), end: signed()) : .length
-            return .range(own)
-        case .put: return try .put(put())
+        case .range, .part: return try .range(query(of: range(), hasPart: kind == .part))
         case .delete: return try .delete(range(), ifValue: optional { try $0.string() }, returnsPrevious: flag())
         case .deleteAll: return .deleteAll
-        case .increment: return try .increment(key: string(), by: signed())
-        case .incrementDecimal: return try .incrementDecimal(key: string(), by: string())
-        case .append: return try .append(key: string(), suffix: string())
-        case .overwrite: return try .overwrite(key: string(), offset: integer(), bytes: string())
-        case .expire: return try .expire(key: string(), expiry(), if: choice())
-        case .copy: return try .copy(from: string(), to: string(), replaces: flag(), deletesSource: flag())
         case .anyKey: return try .anyKey(seed: number())
         case .transaction: return try .transaction(transaction(depth: depth + 1))
+        case .put, .increment, .incrementDecimal, .append, .overwrite, .expire, .copy:
+            guard let step = try keyStep(kind) else { throw Malformed() }
+            return step.owned
         }
     }
 
-    private mutating func query() throws -> RangeQuery {
-        var query = try RangeQuery(range(), limit: integer(), content: choice())
+    /// Reads what follows a query's range.
+    mutating func query(of range: KeyRange, hasPart: Bool) throws -> RangeQuery {
+        var query = try RangeQuery(range, limit: integer(), content: choice())
         query.revision = try number()
         query.countsAll = try flag()
         query.sortTarget = try choice()
         query.isDescending = try flag()
         query.modRevisions = try revisions()
         query.createRevisions = try revisions()
+        if hasPart { query.part = try flag() ? .bytes(start: signed(), end: signed()) : .length }
         return query
     }
 
@@ -377,30 +311,6 @@ extension KeyspaceFieldReader {
         let upper = try ~number()
         guard lower <= upper else { throw Malformed() }
         return lower...upper
-    }
-
-    private mutating func put() throws -> KeyPut {
-        try KeyPut(
-            key: string(), value: optional { try $0.string() }, expiry: expiry(), lease: optional { try $0.signed() },
-            condition: condition(), returnsPrevious: flag())
-    }
-
-    private mutating func condition() throws -> KeyCondition {
-        switch try choice() as ConditionKind {
-        case .always: .always
-        case .absent: .absent
-        case .present: .present
-        case .value: try .value(string())
-        }
-    }
-
-    private mutating func expiry() throws -> KeyExpiry {
-        switch try choice() as ExpiryKind {
-        case .never: .never
-        case .unchanged: .unchanged
-        case .after: try .after(milliseconds: signed())
-        case .at: try .at(unixMilliseconds: signed())
-        }
     }
 
     private mutating func ranges() throws -> [KeyRange] {

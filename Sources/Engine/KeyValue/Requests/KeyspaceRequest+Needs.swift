@@ -120,9 +120,9 @@ extension KeyspaceRequest {
     }
 
     /// The most that the numbers, flags and lengths of one comparison or step take when they are encoded.
-    fileprivate static let fieldBytesMax: Int = 80
+    static let fieldBytesMax: Int = 80
     /// The bytes that a ``ValuePart`` adds to `fieldBytesMax`.
-    fileprivate static let partBytesMax: Int = 21
+    static let partBytesMax: Int = 21
 
     /// The ranges that need permission. As with a plain increment, a write may learn how its own edit went.
     package var accesses: KeyAccesses {
@@ -222,15 +222,6 @@ extension KeyComparison {
 extension RangeQuery {
     var needsHistory: Bool {
         revision != 0 || createRevisions != 0...UInt64.max || sortTarget == .version || sortTarget == .createRevision
-    }
-}
-
-extension KeyPut {
-    /// Whether the put needs nothing of the record that it replaces.
-    var isBlind: Bool {
-        guard case .always = condition, !returnsPrevious, lease != nil, case .some = value else { return false }
-        if case .unchanged = expiry { return false }
-        return true
     }
 }
 

@@ -61,31 +61,35 @@ extension KeyComparison {
     }
 }
 
+extension KeyStep {
+    var problem: KeyspaceRefusal? {
+        switch action {
+        case .put: refusal(of: key, valueBytes: operand.count)
+        case .overwrite(..<0): .invalid("the offset is negative; the first byte has offset 0")
+        case .copy: refusal(of: key) ?? refusal(of: operand)
+        default: refusal(of: key)
+        }
+    }
+}
+
 extension TransactionStep {
     fileprivate func problem(depth: Int, steps: inout Int) -> KeyspaceRefusal? {
+        if let problem = withKeyStep({ $0.problem }) { return problem }
         switch self {
         case .range(let query):
             guard query.limit >= 0 else { return .invalid("the limit is negative; give 0 for no limit") }
             return query.range.problem
-        case .put(let put):
-            return refusal(of: put.key, value: put.value ?? [])
-        case .delete(let range, let ifValue, _):
-            if ifValue != nil, range.isSpan { return .invalid("a delete can compare the value of one key only") }
-            return range.problem
-        case .increment(let key, _), .incrementDecimal(let key, _), .append(let key, _), .expire(let key, _, _):
-            return refusal(of: key)
-        case .overwrite(let key, let offset, _):
-            return offset < 0 ? .invalid("the offset is negative; the first byte has offset 0") : refusal(of: key)
-        case .copy(let source, let target, _, _), .copyToDatabase(_, let source, let target, _, _):
-            return refusal(of: source) ?? refusal(of: target)
-        case .deleteAll, .deleteEveryDatabase, .anyKey:
-            return nil
+        case .delete(let span, let ifValue, _):
+            return ifValue == nil ? span.problem : .invalid("a delete can compare the value of one key only")
+        case .copyToDatabase(_, let source, let target, _, _):
+            return KeyRange.key(source).problem ?? KeyRange.key(target).problem
         case .inDatabase(_, .inDatabase):
             return .invalid("a step runs in one database")
         case .inDatabase(_, let step):
             return step.problem(depth: depth, steps: &steps)
         case .transaction(let nested):
             return nested.problem(depth: depth + 1, steps: &steps)
+        default: return nil
         }
     }
 }
@@ -95,7 +99,7 @@ extension KeyRange {
     package var problem: KeyspaceRefusal? {
         switch self {
         case .key(let key):
-            return refusal(of: key)
+            return key.withUnsafeBytes { refusal(of: $0) }
         case .span(let from, let to):
             // A bound may be the successor of the longest key, which is that key and a zero.
             guard max(from.count, to?.count ?? 0) > KeyValueLimits.keyBytesMax + 1 else { return nil }
@@ -105,7 +109,9 @@ extension KeyRange {
 }
 
 /// Checks a key and a value by the rules of plain writes, and uses the same messages.
-private func refusal(of key: [UInt8], value: [UInt8] = []) -> KeyspaceRefusal? {
-    guard case .invalid(let code, let reason)? = KeyValueLimits.check(key: key, value: value) else { return nil }
+private func refusal(of key: UnsafeRawBufferPointer, valueBytes: Int = 0) -> KeyspaceRefusal? {
+    guard case .invalid(let code, let reason)? = KeyValueLimits.check(key: key, valueBytes: valueBytes) else {
+        return nil
+    }
     return code == .keyTooLong || code == .valueTooLong ? .tooLarge(reason) : .invalid(reason)
 }

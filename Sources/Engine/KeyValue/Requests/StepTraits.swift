@@ -20,29 +20,45 @@ package struct StepTraits: OptionSet, Hashable, Sendable {
     package static var inflates: StepTraits { StepTraits(rawValue: 64) }
 }
 
+extension KeyStep {
+    var traits: StepTraits {
+        let edit = StepTraits.writes.union(.stores).union(.reads).union(.fallsShort)
+        switch action {
+        case .read(let content, let part):
+            return content == .records && part != .length ? .reads.union(.returnsValues) : .reads
+        case .put(let put):
+            var traits = StepTraits.writes.union(.stores)
+            if !isBlind || put.lease != 0 { traits.formUnion(.reads) }
+            if case .after = put.expiry { traits.formUnion(.fallsShort) }
+            return put.returnsPrevious ? traits.union(.returnsValues) : traits
+        case .delete(let returnsPrevious): return .deletion(returnsPrevious: returnsPrevious)
+        case .increment, .incrementDecimal, .append, .expire: return edit
+        case .overwrite, .copy: return edit.union(.inflates)
+        }
+    }
+}
+
+extension StepTraits {
+    fileprivate static func deletion(returnsPrevious: Bool) -> StepTraits {
+        StepTraits.reads.union(returnsPrevious ? .writes.union(.returnsValues) : .writes)
+    }
+}
+
 extension TransactionStep {
     package var traits: StepTraits {
-        let edit = StepTraits.writes.union(.stores).union(.reads).union(.fallsShort)
-        var traits = StepTraits.reads
+        if let traits = withKeyStep({ $0.traits }) { return traits }
         switch self {
         case .range(let query):
             let isList = query.range.isSpan && query.content != .count
-            if isList { traits.formUnion(.fallsShort) }
-            if query.part != .length, isList || query.content == .records { traits.formUnion(.returnsValues) }
-        case .put(let put):
-            if put.isBlind, put.lease == 0 { traits = StepTraits(rawValue: 0) }
-            traits.formUnion(.writes.union(.stores))
-            if case .after = put.expiry { traits.formUnion(.fallsShort) }
-            if put.returnsPrevious { traits.formUnion(.returnsValues) }
-        case .delete(_, _, let returnsPrevious):
-            traits.formUnion(returnsPrevious ? .writes.union(.returnsValues) : .writes)
-        case .deleteAll, .deleteEveryDatabase: traits.formUnion(.writes.union(.deletesAll))
-        case .increment, .incrementDecimal, .append, .expire: traits = edit
-        case .overwrite, .copy, .copyToDatabase: traits = edit.union(.inflates)
-        case .anyKey: traits.formUnion(.fallsShort)
-        case .transaction(let nested): traits = nested.traits
-        case .inDatabase(_, let step): traits = step.traits
+            let traits = isList ? StepTraits.reads.union(.fallsShort) : .reads
+            return query.part != .length && (isList || query.content == .records)
+                ? traits.union(.returnsValues) : traits
+        case .delete(_, _, let returnsPrevious): return .deletion(returnsPrevious: returnsPrevious)
+        case .deleteAll, .deleteEveryDatabase: return .deletion(returnsPrevious: false).union(.deletesAll)
+        case .copyToDatabase: return KeyStep(.copy(replaces: true, deletesSource: true), key: .noBytes).traits
+        case .transaction(let nested): return nested.traits
+        case .inDatabase(_, let step): return step.traits
+        default: return .reads.union(.fallsShort)
         }
-        return traits
     }
 }

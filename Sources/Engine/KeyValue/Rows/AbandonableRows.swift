@@ -28,11 +28,14 @@ final class AbandonableRows: RowSource {
 
     var userKeyCount: Int? { rows.userKeyCount }
 
-    func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
+    func withRow(
+        _ key: UnsafeRawBufferPointer, isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void
+    ) throws(KeyspaceError) {
         try countRow()
-        let value = try rows.row(key)
-        bytesLeft -= value?.count ?? 0
-        return value
+        try rows.withRow(key, isCopied: isCopied) { value in
+            bytesLeft -= value.count
+            body(value)
+        }
     }
 
     func forEachRow(

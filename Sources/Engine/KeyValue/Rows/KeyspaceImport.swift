@@ -43,7 +43,7 @@ package struct KeyspaceImport {
         else { throw Refusal.record(key: record.key, reason: "its revisions or its version are impossible") }
         var record = record
         record.deadline = nil
-        batch.putRecord(record, as: record.key, marker: state.marker)
+        record.key.withUnsafeBytes { batch.putRecord(HeldRecord(record), as: $0, marker: state.marker) }
         if record.lease != 0 {
             usedLeases.insert(record.lease)
             batch.putRow(key: KeyspaceRows.attached(record.key, to: record.lease), value: [])

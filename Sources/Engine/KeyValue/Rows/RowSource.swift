@@ -4,12 +4,11 @@ import Storage
 
 /// Rows at one moment: the users' records and the reserved rows.
 protocol RowSource {
-    /// The value of a row, or nil.
-    func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]?
-
     /// Lends the value of a row, if there is one. The bytes are valid until `body` returns.
     /// - Parameter isCopied: whether `body` copies the value.
-    func withRow(_ key: [UInt8], isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void) throws(KeyspaceError)
+    func withRow(
+        _ key: UnsafeRawBufferPointer, isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void
+    ) throws(KeyspaceError)
 
     /// Visits the rows from `from` to `to` (excluded; nil for no end) in ascending order, until `body` returns false.
     /// The bytes are valid until `body` returns. It may read other rows.
@@ -30,8 +29,11 @@ extension RowSource {
 
     func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8] { from }
 
-    func withRow(_ key: [UInt8], isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void) throws(KeyspaceError) {
-        try row(key)?.withUnsafeBytes(body)
+    /// The value of a row, or nil.
+    func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
+        var value: [UInt8]?
+        try key.lend { (key) throws(KeyspaceError) in try withRow(key, isCopied: true) { value = Array($0) } }
+        return value
     }
 }
 
@@ -45,9 +47,11 @@ struct StoreRows: RowSource, Sendable {
 
     var userKeyCount: Int? { view.unreservedKeyCount }
 
-    func row(_ key: [UInt8]) throws(KeyspaceError) -> [UInt8]? {
+    func withRow(
+        _ key: UnsafeRawBufferPointer, isCopied: Bool, _ body: (UnsafeRawBufferPointer) -> Void
+    ) throws(KeyspaceError) {
         do throws(StorageError) {
-            return try view.get(key)
+            try view.get(Array(key))?.withUnsafeBytes(body)
         } catch {
             throw .storage(error)
         }

@@ -8,7 +8,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     typealias Visitor = (_ key: UnsafeRawBufferPointer, _ stored: UnsafeRawBufferPointer) throws(KeyspaceError) -> Bool
 
     let rows: Rows
-    let state: KeyspaceState
+    var state: KeyspaceState
     /// Only for a view of the store: the rows of an entry that is being applied may be of no revision.
     var counts: RangeCounts?
 
@@ -20,7 +20,9 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     /// Reads the state from the rows; nil if the store keeps no revisions yet.
     init?(rows: Rows) throws(KeyspaceError) {
         var decoded: KeyspaceState??
-        try rows.withRow(KeyspaceRows.state, isCopied: false) { decoded = .some(KeyspaceState.decode($0)) }
+        try KeyspaceRows.state.lend { (row) throws(KeyspaceError) in
+            try rows.withRow(row, isCopied: false) { decoded = .some(KeyspaceState.decode($0)) }
+        }
         guard let decoded else { return nil }
         guard let state = decoded else { throw .storage(KeyspaceState.damage) }
         self.rows = rows
@@ -33,27 +35,30 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
 
     // MARK: records
 
-    func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
+    func record(of key: UnsafeRawBufferPointer, withValue: Bool) throws(KeyspaceError) -> HeldRecord? {
+        try record(of: key, isCopied: withValue) { withValue ? .owned(Array($0)) : .empty }
+    }
+
+    /// The newest record of a key, with what `keep` makes of its value.
+    @inline(__always)  // keeps the closure out of a command's reads
+    func record(
+        of key: UnsafeRawBufferPointer, isCopied: Bool, keep: (UnsafeRawBufferPointer) -> HeldBytes
+    ) throws(KeyspaceError) -> HeldRecord? {
         guard Self.isRecord(key) else { return nil }
-        if let revision {
-            return try storedValue(of: key, at: revision)?.withUnsafeBytes { state.record(key: key, stored: $0) }
+        var record: HeldRecord?
+        try rows.withRow(key, isCopied: isCopied) { stored in
+            let (header, start) = state.header(of: stored)
+            record = HeldRecord(header, keep(.init(rebasing: stored[start...])), valueBytes: stored.count - start)
         }
-        var record: KeyRecord?
-        try rows.withRow(key, isCopied: true) { record = state.record(key: key, stored: $0) }
         return record
     }
 
-    func metadata(of key: [UInt8]) throws(KeyspaceError) -> KeyMetadata? {
-        guard Self.isRecord(key) else { return nil }
-        var found: KeyMetadata?
-        try rows.withRow(key, isCopied: false) { stored in
-            let (header, start) = state.header(of: stored)
-            found = (header.record(key: key, value: []), stored.count - start)
-        }
-        return found
+    func record(of key: [UInt8], at revision: UInt64) throws(KeyspaceError) -> KeyRecord? {
+        guard key.withUnsafeBytes({ Self.isRecord($0) }) else { return nil }
+        return try storedValue(of: key, at: revision)?.withUnsafeBytes { state.record(key: key, stored: $0) }
     }
 
-    private static func isRecord(_ row: [UInt8]) -> Bool {
+    private static func isRecord(_ row: UnsafeRawBufferPointer) -> Bool {
         row.first != 0 || !row.starts(with: ReservedKeys.prefix) || KeyDatabase(ofRow: row) != .zero
     }
 
@@ -213,7 +218,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     /// Visits the records that end with a lease, ascending.
     func forEachRecord(ofLease lease: Int64, _ body: (KeyRecord) throws(KeyspaceError) -> Bool) throws(KeyspaceError) {
         try forEachAttachedKey(of: lease) { (key) throws(KeyspaceError) in
-            guard let record = try record(of: key, at: nil), record.lease == lease else { return true }
+            guard let record = try record(of: key), record.lease == lease else { return true }
             return try body(record)
         }
     }

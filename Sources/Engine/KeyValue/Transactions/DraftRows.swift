@@ -43,12 +43,12 @@ final class DraftRows: KeyspaceWriter {
 
     private(set) var reading: DraftReading = .records
     /// Nil for a deletion.
-    private(set) var changes: [[UInt8]: KeyRecord?] = [:]
+    private(set) var changes: [HeldBytes: KeyRecord?] = [:]
     private(set) var cleared: [KeyDatabase] = []
     /// Keys that the draft has written and then deleted, and has not found in the rows below.
     private(set) var shortLived: Set<[UInt8]> = []
     /// Each key as it was first read.
-    private(set) var revisions: [[UInt8]: Read] = [:]
+    private(set) var revisions: [HeldBytes: Read] = [:]
     /// The conditions that no key has entered a range, or has left it without being read.
     private(set) var conditions: [KeyComparison] = []
     private(set) var expired: [[UInt8]] = []
@@ -77,7 +77,7 @@ final class DraftRows: KeyspaceWriter {
     var oldestRevision: UInt64 { revision }
     var hasHistory: Bool { false }
 
-    var comparisons: [KeyComparison] { revisions.map { $1.comparison(of: $0) } }
+    var comparisons: [KeyComparison] { revisions.map { $1.comparison(of: $0.array) } }
     var memoryBytes: Int {
         bytes + expiredBytes + (changes.count + revisions.count + conditions.count) * Self.bytesPerItem
     }
@@ -88,12 +88,15 @@ final class DraftRows: KeyspaceWriter {
     /// Sets the parts of the visited keys that the next steps use.
     func begin(_ next: DraftReading) { reading = next }
 
-    func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
-        if !changes.isEmpty, let own = changes[key] { return own }
-        guard !cleared.contains(KeyDatabase(ofRow: key)) else { return nil }
-        let record = try base.record(of: key, at: nil)
-        return try noteRead(of: key, record) ? record : nil
+    func record(of key: UnsafeRawBufferPointer, withValue: Bool) throws(KeyspaceError) -> HeldRecord? {
+        if !changes.isEmpty, let own = changes[.lent(key)] { return own.map(HeldRecord.init) }
+        guard cleared.isEmpty || !cleared.contains(KeyDatabase(ofRow: key)) else { return nil }
+        let record = try base.record(of: key, withValue: true)
+        return try noteRead(of: .lent(key), record?.header) ? record : nil
     }
+
+    /// A draft has no history, so only its own revision can be asked for.
+    func record(of key: [UInt8], at revision: UInt64) throws(KeyspaceError) -> KeyRecord? { try record(of: key) }
 
     func forEachRecord(
         from: [UInt8], to: [UInt8]?, at revision: UInt64?, withValues: Bool,
@@ -102,13 +105,13 @@ final class DraftRows: KeyspaceWriter {
         let (span, database) = (Walked(from: from, to: to, reading: reading), KeyDatabase(ofRow: from))
         if written == nil {
             written = SortedKeys()
-            for (row, record) in changes where record != nil { written?.insert(row) }
+            for (row, record) in changes where record != nil { written?.insert(row.array) }
         }
         var own = writtenKey(from: from, isAfter: false, in: span)
         var (continues, end): (Bool, [UInt8]?) = (true, to)
         func visitOwn(through last: [UInt8]?) throws(KeyspaceError) {
             while continues, let key = own, last?.lexicographicallyPrecedes(key) != true {
-                if case let record?? = changes[key] { continues = try body(record) }
+                if case let record?? = changes[.owned(key)] { continues = try body(record) }
                 own = writtenKey(from: key, isAfter: true, in: span)
             }
         }
@@ -118,8 +121,8 @@ final class DraftRows: KeyspaceWriter {
             var (lastOfHidden, isAllHidden) = (start, true)
             try base.forEachRecord(from: start, to: to, at: nil, withValues: withValues) {
                 (record) throws(KeyspaceError) in
-                let isLive = try noteRead(of: record.key, record)
-                let isShown = isLive && changes[record.key] == nil
+                let isLive = try noteRead(of: .owned(record.key), ValueHeader(record))
+                let isShown = isLive && changes[.owned(record.key)] == nil
                 if isAllHidden { (lastOfHidden, isAllHidden) = (record.key, !isShown) }
                 try visitOwn(through: record.key)
                 if continues, isShown { continues = try body(record) }
@@ -186,7 +189,9 @@ final class DraftRows: KeyspaceWriter {
     func lastDeletion(of key: [UInt8]) throws(KeyspaceError) -> UInt64 {
         let database = KeyDatabase(ofRow: key)
         // A key that the draft takes for expired has yet to be deleted.
-        guard changes[key] == nil, !cleared.contains(database), !expired.contains(key) else { return revision + 1 }
+        guard changes[.owned(key)] == nil, !cleared.contains(database), !expired.contains(key) else {
+            return revision + 1
+        }
         let last = try base.lastDeletion(of: key)
         let range: KeyRange = .key(KeyDatabase.key(ofRow: key))
         try note(KeyComparison(range, .less, .lastChange(last + 1), in: database), bytes: key.count)
@@ -195,11 +200,11 @@ final class DraftRows: KeyspaceWriter {
 
     /// Returns whether the record is live. Reads that no transaction could hold are not noted; a draft without writes
     /// does not need them, and the effects of another are refused.
-    private func noteRead(of key: [UInt8], _ record: KeyRecord?) throws(KeyspaceError) -> Bool {
+    private func noteRead(of key: HeldBytes, _ record: ValueHeader?) throws(KeyspaceError) -> Bool {
         readCount += 1
-        let isExpired = record?.isExpired(at: now) == true
+        let isExpired = now > record?.deadline ?? .max
         if isExpired, !hasMoreExpired {
-            expired.append(key)
+            expired.append(key.array)
             expiredBytes += key.count
         }
         guard reading == .records || reading == .existence else { return record != nil && !isExpired }
@@ -209,9 +214,9 @@ final class DraftRows: KeyspaceWriter {
             guard earlier.revision == found.revision else {
                 throw .refused(.tooLarge("a key has changed between two reads"))
             }
-            if found.isExact, !earlier.isExact { revisions[key] = found }
+            if found.isExact, !earlier.isExact { revisions[key]?.isExact = true }
         } else if revisions.count <= KeyspaceLimits.stepsMax {
-            revisions[key] = found
+            revisions[.owned(key.array)] = found
             try add(bytes: key.count)
         }
         return record != nil && !isExpired
@@ -226,27 +231,29 @@ final class DraftRows: KeyspaceWriter {
 
     // MARK: writing
 
-    func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
-        try change(
-            key, to: KeyRecord(key: key, value: value, modRevision: revision + 1, lease: lease, deadline: deadline))
+    func put(key: UnsafeRawBufferPointer, value: HeldBytes, lease: Int64, deadline: Int64?) throws(KeyspaceError) {
+        let (key, header) = (Array(key), ValueHeader(modRevision: revision + 1, lease: lease, deadline: deadline))
+        try change(key, to: header.record(key: key, value: value.array))
     }
 
-    func delete(_ record: KeyRecord) throws(KeyspaceError) {
-        if changes[record.key] != nil, revisions[record.key]?.revision ?? 0 == 0 { shortLived.insert(record.key) }
-        try change(record.key, to: nil)
+    func delete(key: UnsafeRawBufferPointer, _ record: HeldRecord) throws(KeyspaceError) {
+        if changes[.lent(key)] != nil, revisions[.lent(key)]?.revision ?? 0 == 0 { shortLived.insert(Array(key)) }
+        try change(Array(key), to: nil)
     }
 
     func deleteAll(in database: KeyDatabase, countsValuesOnce: Bool) throws(KeyspaceError) {
-        changes = changes.filter { KeyDatabase(ofRow: $0.key) != database }
+        changes = changes.filter { KeyDatabase(ofRow: $0.key.array) != database }
         (written, counted) = (nil, nil)
         if !cleared.contains(database) { cleared.append(database) }
     }
 
-    func pendingBytes(of key: [UInt8]) -> Int? { changes[key]?.map { key.count + $0.value.count } }
+    func pendingBytes(of key: UnsafeRawBufferPointer) -> Int? {
+        changes[.lent(key)]?.map { key.count + $0.value.count }
+    }
 
-    func releaseValue(of key: [UInt8]) -> Int {
-        guard case let record?? = changes[key] else { return 0 }
-        changes[key] = KeyRecord(key: key)
+    func releaseValue(of key: UnsafeRawBufferPointer) -> Int {
+        guard case let record?? = changes[.lent(key)] else { return 0 }
+        changes[.owned(record.key)] = KeyRecord(key: record.key)
         bytes -= record.value.count
         return record.value.count
     }
@@ -256,13 +263,13 @@ final class DraftRows: KeyspaceWriter {
     }
 
     private func change(_ key: [UInt8], to record: KeyRecord?) throws(KeyspaceError) {
-        let former = changes.updateValue(record, forKey: key)
+        let former = changes.updateValue(record, forKey: .owned(key))
         let wasWritten = former.map { $0 != nil } ?? false
         if record != nil, !wasWritten { written?.insert(key) }
         if record == nil, wasWritten { written?.remove(key) }
         if counted?.range.contains(key) == true {
             let isBelow = former == nil && !cleared.contains(KeyDatabase(ofRow: key))
-            let existed = isBelow ? try base.record(of: key, at: nil)?.isExpired(at: now) == false : wasWritten
+            let existed = isBelow ? try base.record(of: key)?.isExpired(at: now) == false : wasWritten
             counted?.count += (record == nil ? 0 : 1) - (existed ? 1 : 0)
         }
         try add(bytes: (record?.value.count ?? 0) - (former??.value.count ?? 0) + (former == nil ? key.count : 0))

@@ -30,23 +30,20 @@ package final class KeyDraft {
 
     /// Runs a transaction without a ``KeyspaceRequest/problem``. After an error, drop the draft.
     package func run(_ transaction: KeyTransaction) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
-        for step in transaction.success {
-            switch step.bare {
-            case .put(let put): note(put.expiry)
-            case .expire(_, let expiry, let conditions):
-                note(expiry)
-                if case .after = expiry, !conditions.isDisjoint(with: [.becomesLater, .becomesEarlier]) {
-                    hasJudgedTime = true
-                }
-            default: break
-            }
-        }
+        for step in transaction.success { step.bare.withKeyStep(note) }
         rows.begin(reading(of: transaction))
         let outcome = try transaction.apply(toDraft: rows, time: time)
         if rows.reading == .nothing, case .transaction(_, let results) = outcome {
             try noteChoice(results[0], of: transaction.success[0])
         }
         return outcome
+    }
+
+    /// Runs valid steps as their transaction.
+    package func run(_ steps: KeySteps) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        for step in steps.all { note(step) }
+        rows.begin(steps.all.allSatisfy(\.readsOnlyExistence) ? .existence : .records)
+        return try steps.all.apply(to: LiveKeys(rows, writer: rows, time: time, countsValuesOnce: true, place: .draft))
     }
 
     /// The parts of the visited keys that the transaction's steps use.
@@ -78,7 +75,8 @@ package final class KeyDraft {
             rows.cleared.count == KeyDatabase.all.count
             ? [.deleteEveryDatabase] : rows.cleared.map(TransactionStep.deleteAll.inside)
         steps.reserveCapacity(steps.count + rows.changes.count)
-        for (row, record) in rows.changes {
+        for (held, record) in rows.changes {
+            let row = held.array
             let key = KeyDatabase.key(ofRow: row)
             if record == nil, rows.shortLived.contains(row) {
                 // The deletion of a missing key is no change, so a transaction that watches it would not notice.
@@ -102,6 +100,18 @@ package final class KeyDraft {
     /// Whether the draft has met more expired keys than ``expiries`` names.
     package var hasMoreExpiries: Bool { rows.hasMoreExpired }
 
+    private func note(_ step: KeyStep) {
+        switch step.action {
+        case .put(let put): note(put.expiry)
+        case .expire(let expiry, let conditions):
+            note(expiry)
+            if case .after = expiry, !conditions.isDisjoint(with: [.becomesLater, .becomesEarlier]) {
+                hasJudgedTime = true
+            }
+        default: break
+        }
+    }
+
     private func note(_ expiry: KeyExpiry) {
         if case .after(let milliseconds) = expiry, milliseconds > 0 { relativeDeadlines.insert(now &+ milliseconds) }
         if case .at(let time) = expiry, time <= now { hasJudgedTime = true }
@@ -120,11 +130,20 @@ extension TransactionStep {
         case .range(let query) where query.range.isSpan:
             (query.content == .count ? [UInt8(ascii: "*")] : query.usedNames).map(DraftReading.names) ?? .records
         case .range(let query): query.content == .count && query.part == nil ? .existence : .records
-        case .delete(.key, nil, false): .existence
-        case .put(let put) where put.value != nil && put.lease != nil && put.expiry != .unchanged:
-            !put.returnsPrevious && [.always, .absent, .present].contains(put.condition) ? .existence : .records
         case .anyKey: .nothing
-        default: .records
+        case let step: step.withKeyStep { $0.readsOnlyExistence } == true ? .existence : .records
+        }
+    }
+}
+
+extension KeyStep {
+    fileprivate var readsOnlyExistence: Bool {
+        switch action {
+        case .read(let content, let part): content == .count && part == nil
+        case .delete(let returnsPrevious): compared == nil && !returnsPrevious
+        case .put(let put):
+            compared == nil && !put.returnsPrevious && !put.keepsValue && put.lease != nil && put.expiry != .unchanged
+        default: false
         }
     }
 }

@@ -1,9 +1,6 @@
 // The interfaces through which a transaction reads and writes keys. One evaluation serves reads from a view of the
 // store and commands of the log.
 
-/// A record that may lack its value, and the size of that value.
-typealias KeyMetadata = (record: KeyRecord, valueBytes: Int)
-
 /// The users' keys at one moment, each under the name of its row; see ``KeyDatabase``. An interval lies in the
 /// database of its first bound. Records past their deadline are shown like any other.
 protocol KeyspaceReader {
@@ -13,11 +10,11 @@ protocol KeyspaceReader {
     var oldestRevision: UInt64 { get }
     var hasHistory: Bool { get }
 
-    /// The record of a key. `revision` is nil for the newest state, else within `oldestRevision...revision`.
-    func record(of key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord?
+    /// The newest record of a key. Without `withValue`, its value may be left out.
+    func record(of key: UnsafeRawBufferPointer, withValue: Bool) throws(KeyspaceError) -> HeldRecord?
 
-    /// The newest record of a key, for a reader that does not need the value.
-    func metadata(of key: [UInt8]) throws(KeyspaceError) -> KeyMetadata?
+    /// The record that a key had at a revision within `oldestRevision...revision`.
+    func record(of key: [UInt8], at revision: UInt64) throws(KeyspaceError) -> KeyRecord?
 
     /// Visits the records from `from` to `to` (excluded; nil for no end), ascending, until `body` returns false.
     func forEachRecord(
@@ -38,8 +35,9 @@ protocol KeyspaceReader {
 extension KeyspaceReader {
     func start(ofLast count: Int, from: [UInt8], to: [UInt8]?) throws(KeyspaceError) -> [UInt8] { from }
 
-    func metadata(of key: [UInt8]) throws(KeyspaceError) -> KeyMetadata? {
-        try record(of: key, at: nil).map { ($0, $0.value.count) }
+    /// A copy of a key's newest record.
+    func record(of key: [UInt8]) throws(KeyspaceError) -> KeyRecord? {
+        try key.lend { (key) throws(KeyspaceError) in try record(of: key, withValue: true) }?.named(key)
     }
 }
 
@@ -47,10 +45,10 @@ extension KeyspaceReader {
 /// revision `revision + 1`. Its owner keeps or drops all of them together.
 protocol KeyspaceWriter: KeyspaceReader, AnyObject {
     /// Stores a record. It reads the old one only if history or a lease needs it. An unknown lease is refused.
-    func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError)
+    func put(key: UnsafeRawBufferPointer, value: HeldBytes, lease: Int64, deadline: Int64?) throws(KeyspaceError)
 
     /// Deletes a record that was just read from the newest state.
-    func delete(_ record: KeyRecord) throws(KeyspaceError)
+    func delete(key: UnsafeRawBufferPointer, _ record: HeldRecord) throws(KeyspaceError)
 
     /// See ``TransactionStep/deleteAll``.
     /// - Parameter countsValuesOnce: whether keys that are too many for events have a fixed cost, so that none must be
@@ -58,13 +56,19 @@ protocol KeyspaceWriter: KeyspaceReader, AnyObject {
     func deleteAll(in database: KeyDatabase, countsValuesOnce: Bool) throws(KeyspaceError)
 
     /// The size of the key and of the value that this command has put there; nil if it has put none, or deleted it.
-    func pendingBytes(of key: [UInt8]) -> Int?
+    func pendingBytes(of key: UnsafeRawBufferPointer) -> Int?
 
     /// Empties the value that this command has put at a key, so that the caller can edit it without a copy. The caller
     /// must put the key again.
     /// - Returns: the size of that value; 0 if there is none.
-    func releaseValue(of key: [UInt8]) -> Int
+    func releaseValue(of key: UnsafeRawBufferPointer) -> Int
 
     /// Counts a computation against the command's limits, as if it had read this many rows and bytes.
     func charge(rows: Int, bytes: Int) throws(KeyspaceError)
+}
+
+extension KeyspaceWriter {
+    func delete(_ record: KeyRecord) throws(KeyspaceError) {
+        try record.key.lend { (key) throws(KeyspaceError) in try delete(key: key, HeldRecord(record)) }
+    }
 }

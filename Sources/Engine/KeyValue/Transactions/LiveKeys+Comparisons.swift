@@ -8,10 +8,12 @@ extension LiveKeys {
         defer { select(former) }
         switch comparison.range {
         case .key(let key):
-            let found = try comparison.comparesValue ? record(of: key) : metadata(of: key)?.record
+            let found = try key.lend { (key) throws(KeyspaceError) in
+                try record(of: key, withValue: comparison.comparesValue)
+            }
             if let record = found { return comparison.holds(for: record) }
             guard case .lastChange = comparison.target else { return comparison.holdsForMissingKey }
-            return comparison.holds(for: KeyRecord(key: key, modRevision: try lastDeletion(of: key)))
+            return comparison.holds(for: HeldRecord(ValueHeader(modRevision: try lastDeletion(of: key)), .empty))
         case .span(let from, let to):
             if case .names(let pattern, let expected) = comparison.target {
                 var digest = NameDigest(matching: pattern)
@@ -22,7 +24,7 @@ extension LiveKeys {
             var isEmpty = true
             let failed = try walk(from: from, to: to, withValues: comparison.comparesValue) { record in
                 isEmpty = false
-                return comparison.holds(for: record)
+                return comparison.holds(for: HeldRecord(record))
             }
             return isEmpty ? comparison.holdsForMissingKey : failed == nil
         }
@@ -34,9 +36,12 @@ extension KeyComparison {
         if case .value = target { true } else { false }
     }
 
-    fileprivate var holdsForMissingKey: Bool { !comparesValue && holds(for: KeyRecord(key: [])) }
+    fileprivate var holdsForMissingKey: Bool {
+        !comparesValue && holds(for: HeldRecord(ValueHeader(modRevision: 0), .empty))
+    }
 
-    fileprivate func holds(for record: KeyRecord) -> Bool {
+    fileprivate func holds(for held: HeldRecord) -> Bool {
+        let record = held.header
         if KeyspaceMutant.isOn(.staleCompare), relation == .equal, case .modRevision(let given) = target,
             given > 0, given < record.modRevision
         {
@@ -44,7 +49,7 @@ extension KeyComparison {
         }
         let found: Relation =
             switch target {
-            case .value(let value): .between(record.value, value)
+            case .value(let value): .between(held.value.array, value)
             case .modRevision(let revision), .lastChange(let revision): .between(record.modRevision, revision)
             case .createRevision(let revision): .between(record.createRevision, revision)
             case .version(let version): .between(record.version, version)

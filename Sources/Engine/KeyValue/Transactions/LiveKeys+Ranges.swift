@@ -9,8 +9,7 @@ extension LiveKeys {
         let revision = try revision(of: query)
         switch query.range {
         case .key(let key):
-            let needsValue = query.content == .records || revision != nil
-            guard let record = try needsValue ? record(of: key, at: revision) : metadata(of: key)?.record else {
+            guard let record = try record(of: key, at: revision, withValue: query.content == .records) else {
                 return RangePage()
             }
             let records = query.content != .count && query.admits(record) ? [query.shown(record)] : []
@@ -45,7 +44,7 @@ extension LiveKeys {
         guard query.part == .length, case .key(let key) = query.range, query.content == .records, !query.needsHistory,
             !query.hasFilters
         else { return nil }
-        return try metadata(of: key)?.valueBytes ?? 0
+        return try key.lend { (key) throws(KeyspaceError) in try record(of: key, withValue: false) }?.valueBytes ?? 0
     }
 
     /// Some key. It descends into random branches of the keys' common prefixes until few keys are left, so that the

@@ -48,28 +48,30 @@ struct LiveKeys<Keys: KeyspaceReader> {
     @discardableResult
     mutating func select(_ other: KeyDatabase) -> KeyDatabase { exchange(&database, with: other) }
 
-    /// The record of a key. At a given revision, a record counts until it was deleted, whatever its deadline.
-    mutating func record(of key: [UInt8], at revision: UInt64? = nil) throws(KeyspaceError) -> KeyRecord? {
-        guard database != .zero else {
-            return KeyDatabase(ofRow: key) == .zero ? try record(ofRow: key, at: revision) : nil
+    /// The newest record of a key.
+    /// - Parameter withValue: a command of the log reads the value anyway, because its cost decides what the replicas
+    ///   apply.
+    mutating func record(of key: UnsafeRawBufferPointer, withValue: Bool = true) throws(KeyspaceError) -> HeldRecord? {
+        guard database != .zero || KeyDatabase(ofRow: key) == .zero else { return nil }
+        let withValue = withValue || writer != nil
+        return try database.withRow(of: key) { (row) throws(KeyspaceError) in
+            try record(ofRow: row, withValue: withValue)
         }
-        guard var record = try record(ofRow: database.row(of: key), at: revision) else { return nil }
-        record.key = key
-        return record
     }
 
-    /// A command of the log reads the value too, because its cost decides what the replicas apply.
-    mutating func metadata(of key: [UInt8]) throws(KeyspaceError) -> KeyMetadata? {
-        guard writer == nil else { return try record(of: key).map { ($0, $0.value.count) } }
-        guard database != .zero || KeyDatabase(ofRow: key) == .zero,
-            var found = try stored.metadata(of: database.row(of: key))
-        else { return nil }
-        guard !found.record.isExpired(at: time.expiry) else {
-            try dispose(ofExpired: found.record)
-            return nil
+    /// A copy of a key's record. At a given revision, a record counts until it was deleted, whatever its deadline.
+    mutating func record(
+        of key: [UInt8], at revision: UInt64? = nil, withValue: Bool = true
+    ) throws(KeyspaceError) -> KeyRecord? {
+        guard let revision else {
+            return try key.lend { (key) throws(KeyspaceError) in try record(of: key, withValue: withValue) }?.named(key)
         }
-        found.record.key = key
-        return found
+        guard database != .zero || KeyDatabase(ofRow: key) == .zero else { return nil }
+        guard readBytesLeft > 0 else { throw Self.readsTooMuch }
+        guard var record = try stored.record(of: database.row(of: key), at: revision) else { return nil }
+        readBytesLeft -= record.key.count + record.value.count
+        record.key = key
+        return record
     }
 
     /// See ``KeyspaceReader/lastDeletion(of:)``.
@@ -77,17 +79,25 @@ struct LiveKeys<Keys: KeyspaceReader> {
         try stored.lastDeletion(of: database.row(of: key))
     }
 
-    private mutating func record(ofRow key: [UInt8], at revision: UInt64?) throws(KeyspaceError) -> KeyRecord? {
-        guard readBytesLeft > 0 else { throw Self.readsTooMuch }
-        if revision == nil, let record = cache.record(of: key) { return record }
-        guard let record = try stored.record(of: key, at: revision) else { return nil }
-        let isExpired = revision == nil && record.isExpired(at: time.expiry)
-        if !countsValuesOnce || record.modRevision <= stored.revision {
-            readBytesLeft -= key.count + record.value.count
-            if countsValuesOnce, revision == nil, !isExpired { cache.note(record) }
+    private mutating func record(
+        ofRow key: UnsafeRawBufferPointer, withValue: Bool
+    ) throws(KeyspaceError) -> HeldRecord? {
+        if withValue {
+            guard readBytesLeft > 0 else { throw Self.readsTooMuch }
+            if let record = cache.record(of: key) { return record }
+        }
+        guard let record = try stored.record(of: key, withValue: withValue) else { return nil }
+        let isExpired = record.isExpired(at: time.expiry)
+        if withValue, !countsValuesOnce || record.header.modRevision <= stored.revision {
+            readBytesLeft -= key.count + record.valueBytes
+            if countsValuesOnce, !isExpired { cache.note(record, of: key) }
         }
         guard isExpired else { return record }
-        try dispose(ofExpired: record)
+        if writer != nil {
+            try delete(row: key, record)
+        } else if expired.count < expiredKeysMax {
+            expired.append(Array(key))
+        }
         return nil
     }
 
@@ -99,11 +109,17 @@ struct LiveKeys<Keys: KeyspaceReader> {
     }
 
     /// Edits a record that was just read, and stores it. Many edits of one key copy its value once.
-    mutating func edit(_ record: inout KeyRecord, _ body: (inout [UInt8]) -> Void) throws(KeyspaceError) {
-        let released = try requireWriter().releaseValue(of: database.row(of: record.key))
+    /// - Returns: the size of the new value.
+    mutating func edit(
+        _ key: UnsafeRawBufferPointer, _ record: inout HeldRecord?, _ body: (inout [UInt8]) -> Void
+    ) throws(KeyspaceError) -> Int {
+        let writer = try requireWriter()
+        let released = try database.withRow(of: key) { writer.releaseValue(of: $0) }
         if countsValuesOnce { writtenBytesLeft += released }
-        body(&record.value)
-        try put(key: record.key, value: record.value, lease: record.lease, deadline: record.deadline)
+        var value = record?.value.detach() ?? []
+        body(&value)
+        try put(key: key, value: .owned(value), lease: record?.header.lease ?? 0, deadline: record?.header.deadline)
+        return value.count
     }
 
     /// Visits the records of a span in ascending order, until `body` returns false. A limit refuses the transaction,
@@ -163,25 +179,27 @@ struct LiveKeys<Keys: KeyspaceReader> {
         return count
     }
 
-    mutating func put(key: [UInt8], value: [UInt8], lease: Int64, deadline: Int64?) throws(KeyspaceError) {
-        let key = database.row(of: key)
-        willChange(key)
-        writtenBytesLeft -= key.count + value.count
-        guard writtenBytesLeft >= 0 else { throw Self.writesTooMuch }
-        try requireWriter().put(key: key, value: value, lease: lease, deadline: deadline)
+    mutating func put(
+        key: UnsafeRawBufferPointer, value: HeldBytes, lease: Int64, deadline: Int64?
+    ) throws(KeyspaceError) {
+        try database.withRow(of: key) { (row) throws(KeyspaceError) in
+            willChange(row)
+            writtenBytesLeft -= row.count + value.count
+            guard writtenBytesLeft >= 0 else { throw Self.writesTooMuch }
+            try requireWriter().put(key: row, value: value, lease: lease, deadline: deadline)
+        }
     }
 
-    mutating func delete(_ record: KeyRecord) throws(KeyspaceError) {
-        var row = record
-        row.key = database.row(of: record.key)
-        try delete(row: row)
+    /// Deletes a record that was just read.
+    mutating func delete(key: UnsafeRawBufferPointer, _ record: HeldRecord) throws(KeyspaceError) {
+        try database.withRow(of: key) { (row) throws(KeyspaceError) in try delete(row: row, record) }
     }
 
-    private mutating func delete(row record: KeyRecord) throws(KeyspaceError) {
+    private mutating func delete(row: UnsafeRawBufferPointer, _ record: HeldRecord) throws(KeyspaceError) {
         guard deletedKeysLeft > 0 else { throw Self.deletesTooMany }
         deletedKeysLeft -= 1
-        willChange(record.key)
-        try requireWriter().delete(record)
+        willChange(row)
+        try requireWriter().delete(key: row, record)
     }
 
     /// Deletes the records of a span and returns them, with their values if history or the caller needs those.
@@ -197,7 +215,9 @@ struct LiveKeys<Keys: KeyspaceReader> {
         guard records.count <= deletedKeysLeft else { throw Self.deletesTooMany }
         guard bytesLeft >= 0 else { throw Self.writesTooMuch }
         writtenBytesLeft = bytesLeft
-        for record in records { try delete(record) }
+        for record in records {
+            try record.key.lend { (key) throws(KeyspaceError) in try delete(key: key, HeldRecord(record)) }
+        }
         return records
     }
 
@@ -206,18 +226,10 @@ struct LiveKeys<Keys: KeyspaceReader> {
         try requireWriter().deleteAll(in: database, countsValuesOnce: countsValuesOnce)
     }
 
-    private mutating func willChange(_ key: [UInt8]) {
+    private mutating func willChange(_ key: UnsafeRawBufferPointer) {
         guard countsValuesOnce else { return }
         cache.remove(key)
         if writtenBytesLeft < KeyspaceLimits.writtenBytesMax { writtenBytesLeft += writer?.pendingBytes(of: key) ?? 0 }
-    }
-
-    private mutating func dispose(ofExpired record: KeyRecord) throws(KeyspaceError) {
-        if writer != nil {
-            try delete(row: record)
-        } else if expired.count < expiredKeysMax {
-            expired.append(record.key)
-        }
     }
 
     private func requireWriter() throws(KeyspaceError) -> any KeyspaceWriter {

@@ -9,24 +9,24 @@ struct RecordCache {
     private static let bytesMax: Int = 64 << 20
 
     /// This table is never iterated, so hash order has no effect.
-    private var records: [[UInt8]: KeyRecord] = [:]
+    private var records: [HeldBytes: HeldRecord] = [:]
     private var keptBytes: Int = 0
     private var readBytes: Int = 0
 
-    func record(of key: [UInt8]) -> KeyRecord? { records.isEmpty ? nil : records[key] }
+    func record(of key: UnsafeRawBufferPointer) -> HeldRecord? { keptBytes == 0 ? nil : records[.lent(key)] }
 
     /// Takes a record that was read from the store. A full cache starts again.
-    mutating func note(_ record: KeyRecord) {
-        let bytes = record.key.count + record.value.count
+    mutating func note(_ record: HeldRecord, of key: UnsafeRawBufferPointer) {
+        let bytes = key.count + record.valueBytes
         readBytes += bytes
         guard readBytes > Self.startBytes else { return }
         if keptBytes + bytes > Self.bytesMax { (records, keptBytes) = ([:], 0) }
-        records[record.key] = record
+        records[.owned(Array(key))] = record
         keptBytes += bytes
     }
 
-    mutating func remove(_ key: [UInt8]) {
-        guard !records.isEmpty, let record = records.removeValue(forKey: key) else { return }
-        keptBytes -= key.count + record.value.count
+    mutating func remove(_ key: UnsafeRawBufferPointer) {
+        guard keptBytes > 0, let record = records.removeValue(forKey: .lent(key)) else { return }
+        keptBytes -= key.count + record.valueBytes
     }
 }

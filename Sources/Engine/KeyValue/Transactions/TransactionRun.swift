@@ -42,6 +42,14 @@ extension KeyTransaction {
     }
 }
 
+extension UnsafeBufferPointer<KeyStep> {
+    /// Runs the steps as the transaction that has them.
+    func apply<Keys>(to keys: LiveKeys<Keys>, isWhole: Bool = false) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        var run = TransactionRun(keys)
+        return try run.outcome(of: self, isWhole: isWhole)
+    }
+}
+
 private struct TransactionRun<Keys: KeyspaceReader> {
     private(set) var keys: LiveKeys<Keys>
     /// Whether the comparisons held, for each nested transaction that has yet to run, in the order of running.
@@ -57,6 +65,16 @@ private struct TransactionRun<Keys: KeyspaceReader> {
         isWhole = transaction.isWhole
         let (succeeded, results) = try judgeAndRun(transaction)
         return .transaction(succeeded: succeeded, results: results)
+    }
+
+    mutating func outcome(
+        of steps: UnsafeBufferPointer<KeyStep>, isWhole: Bool
+    ) throws(KeyspaceError) -> KeyspaceAnswer.Outcome {
+        self.isWhole = isWhole
+        var results: [StepResult] = []
+        results.reserveCapacity(steps.count)
+        for step in steps { try add(perform(step), to: &results) }
+        return .transaction(succeeded: true, results: results)
     }
 
     private mutating func judgeAndRun(_ transaction: KeyTransaction) throws(KeyspaceError) -> (Bool, [StepResult]) {
@@ -86,16 +104,18 @@ private struct TransactionRun<Keys: KeyspaceReader> {
     private mutating func run(_ steps: [TransactionStep]) throws(KeyspaceError) -> [StepResult] {
         var results: [StepResult] = []
         results.reserveCapacity(steps.count)
-        for step in steps {
-            let result = try perform(step)
-            if isWhole, case .failed(let failure) = result {
-                throw .refused(.stepFailed(number: results.count + 1, failure))
-            }
-            answerBytesLeft -= result.answerBytes
-            guard answerBytesLeft >= 0 else { throw Self.answersTooMuch }
-            results.append(result)
-        }
+        for step in steps { try add(perform(step), to: &results) }
         return results
+    }
+
+    @inline(__always)  // a call would copy the result
+    private mutating func add(_ result: consuming StepResult, to results: inout [StepResult]) throws(KeyspaceError) {
+        if isWhole, case .failed(let failure) = copy result {
+            throw .refused(.stepFailed(number: results.count + 1, failure))
+        }
+        answerBytesLeft -= result.answerBytes
+        guard answerBytesLeft >= 0 else { throw Self.answersTooMuch }
+        results.append(result)
     }
 
     private static var answersTooMuch: KeyspaceError {
@@ -113,41 +133,44 @@ private struct TransactionRun<Keys: KeyspaceReader> {
         return .transaction(succeeded: succeeded, results: results)
     }
 
+    private mutating func perform(_ step: KeyStep) throws(KeyspaceError) -> StepResult {
+        switch step.action {
+        case .read: return try perform(step.owned)
+        case .put(let put): return try keys.put(step, put)
+        case .delete(let returnsPrevious):
+            guard let record = try keys.delete(step) else { return .deleted(count: 0, previous: []) }
+            return .deleted(count: 1, previous: returnsPrevious ? [record.named(Array(step.key))] : [])
+        case .increment(let amount): return try keys.increment(step.key, by: amount)
+        case .incrementDecimal: return try keys.increment(step.key, byDecimal: Array(step.operand))
+        case .append: return try keys.append(step.operand, to: step.key)
+        case .overwrite(let offset): return try keys.overwrite(step.key, at: offset, with: step.operand)
+        case .expire(let expiry, let conditions): return try keys.expire(step.key, expiry, if: conditions)
+        case .copy(let replaces, let deletesSource):
+            let own = keys.database
+            return try keys.copy(step.key, to: step.operand, in: own, replaces: replaces, deletesSource: deletesSource)
+        }
+    }
+
     private mutating func perform(_ step: TransactionStep) throws(KeyspaceError) -> StepResult {
+        if let result = try step.withKeyStep({ (own) throws(KeyspaceError) in try perform(own) }) { return result }
         switch step {
         case .range(let query):
             if let length = try keys.length(for: query) { return .number(Int64(length)) }
             let page = try keys.page(query, capacity: answerBytesLeft, isWhole: isWhole)
             if isWhole, query.isCutShort(page) { throw Self.answersTooMuch }
             return query.part?.result(for: page.records.first?.value ?? []) ?? .range(page)
-        case .put(let put):
-            return try keys.put(put)
-        case .delete(.key(let key), let ifValue, let returnsPrevious):
-            guard let record = try keys.delete(key: key, ifValue: ifValue) else {
-                return .deleted(count: 0, previous: [])
-            }
-            return .deleted(count: 1, previous: returnsPrevious ? [record] : [])
         case .delete(.span(let from, let to), _, let returnsPrevious):
             let records = try keys.delete(from: from, to: to, withValues: returnsPrevious)
             return .deleted(count: records.count, previous: returnsPrevious ? records : [])
         case .deleteAll:
             try keys.deleteAll()
             return .done(true)
-        case .increment(let key, let amount):
-            return try keys.increment(key, by: amount)
-        case .incrementDecimal(let key, let amount):
-            return try keys.increment(key, byDecimal: amount)
-        case .append(let key, let suffix):
-            return try keys.append(suffix, to: key)
-        case .overwrite(let key, let offset, let bytes):
-            return try keys.overwrite(key, at: offset, with: bytes)
-        case .expire(let key, let expiry, let conditions):
-            return try keys.expire(key, expiry, if: conditions)
-        case .copy(let source, let target, let replaces, let deletesSource):
-            let own = keys.database
-            return try keys.copy(source, to: target, in: own, replaces: replaces, deletesSource: deletesSource)
         case .copyToDatabase(let database, let source, let target, let replaces, let deletesSource):
-            return try keys.copy(source, to: target, in: database, replaces: replaces, deletesSource: deletesSource)
+            return try source.lend { (source) throws(KeyspaceError) in
+                try target.lend { (target) throws(KeyspaceError) in
+                    try keys.copy(source, to: target, in: database, replaces: replaces, deletesSource: deletesSource)
+                }
+            }
         case .deleteEveryDatabase:
             for database in KeyDatabase.all { _ = try perform(.deleteAll, in: database) }
             return .done(true)
@@ -161,6 +184,8 @@ private struct TransactionRun<Keys: KeyspaceReader> {
         case .transaction(let nested):
             let succeeded = verdicts.removeFirst()
             return .transaction(succeeded: succeeded, results: try run(nested.steps(if: succeeded)))
+        case .put, .delete(.key, _, _), .increment, .incrementDecimal, .append, .overwrite, .expire, .copy:
+            preconditionFailure("a step on one key is performed above")
         }
     }
 }

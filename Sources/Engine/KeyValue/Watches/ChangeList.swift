@@ -45,29 +45,17 @@ struct ChangeList: Sendable {
         (start, after) = (bytes.count, revision)
     }
 
-    /// Adds a put without a lease, while history is off. Both buffers are copied.
-    mutating func put(
-        key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, revision: UInt64, deadline: Int64? = nil
-    ) {
-        begin(Self.isPut, revision: revision)
+    /// Adds a change at `revision`, and copies its bytes.
+    /// - Parameters:
+    ///   - record: nil for a deletion.
+    ///   - previous: the replaced or deleted record, if history is on.
+    mutating func add(key: UnsafeRawBufferPointer, _ record: HeldRecord?, previous: HeldRecord?, at revision: UInt64) {
+        begin((record == nil ? 0 : Self.isPut) | (previous == nil ? 0 : Self.hasPrevious), revision: revision)
         bytes.append(lengthPrefixed: key)
-        append(createRevision: 0, version: 0, lease: 0, deadline: deadline)
-        bytes.append(lengthPrefixed: value)
-    }
-
-    /// - Parameter previous: the replaced record, if history is on.
-    mutating func put(_ record: KeyRecord, previous: KeyRecord?) {
-        begin(Self.isPut | (previous == nil ? 0 : Self.hasPrevious), revision: record.modRevision)
-        bytes.append(lengthPrefixed: record.key)
-        append(record)
-        append(previous: previous)
-    }
-
-    /// - Parameter previous: the deleted record, if history is on.
-    mutating func delete(key: [UInt8], revision: UInt64, previous: KeyRecord?) {
-        begin(previous == nil ? 0 : Self.hasPrevious, revision: revision)
-        bytes.append(lengthPrefixed: key)
-        append(previous: previous)
+        if let record { append(record) }
+        guard let previous else { return }
+        bytes.append(varint: previous.header.modRevision)
+        append(previous)
     }
 
     private mutating func begin(_ flags: UInt8, revision: UInt64) {
@@ -76,30 +64,19 @@ struct ChangeList: Sendable {
         bytes.append(varint: revision &- base)
     }
 
-    private mutating func append(previous: KeyRecord?) {
-        guard let previous else { return }
-        bytes.append(varint: previous.modRevision)
-        append(previous)
-    }
-
-    private mutating func append(_ record: KeyRecord) {
-        append(
-            createRevision: record.createRevision, version: record.version, lease: record.lease,
-            deadline: record.deadline)
-        bytes.append(lengthPrefixed: record.value)
-    }
-
-    private mutating func append(createRevision: UInt64, version: UInt64, lease: Int64, deadline: Int64?) {
+    private mutating func append(_ record: HeldRecord) {
+        let header = record.header
         var fields: Fields = []
-        if createRevision != 0 { fields.insert(.createRevision) }
-        if version != 0 { fields.insert(.version) }
-        if lease != 0 { fields.insert(.lease) }
-        if deadline != nil { fields.insert(.deadline) }
+        if header.createRevision != 0 { fields.insert(.createRevision) }
+        if header.version != 0 { fields.insert(.version) }
+        if header.lease != 0 { fields.insert(.lease) }
+        if header.deadline != nil { fields.insert(.deadline) }
         bytes.append(fields.rawValue)
-        if createRevision != 0 { bytes.append(varint: createRevision) }
-        if version != 0 { bytes.append(varint: version) }
-        if lease != 0 { bytes.append(varint: UInt64(bitPattern: lease)) }
-        if let deadline { bytes.append(varint: UInt64(bitPattern: deadline)) }
+        if header.createRevision != 0 { bytes.append(varint: header.createRevision) }
+        if header.version != 0 { bytes.append(varint: header.version) }
+        if header.lease != 0 { bytes.append(varint: UInt64(bitPattern: header.lease)) }
+        if let deadline = header.deadline { bytes.append(varint: UInt64(bitPattern: deadline)) }
+        record.value.withBytes { bytes.append(lengthPrefixed: $0) }
     }
 
     // MARK: Reading

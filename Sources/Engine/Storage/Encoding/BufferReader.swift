@@ -1,18 +1,20 @@
 // Decodes untrusted bytes for the formats of this module. It must never read outside its buffer.
 
 /// A cursor over bytes that the caller keeps alive. A `read` past the end returns nil and does not move the cursor.
+@usableFromInline
 package struct BufferReader {
-    let buffer: UnsafeRawBufferPointer
-    package private(set) var position = 0
+    @usableFromInline let buffer: UnsafeRawBufferPointer
+    @usableFromInline package var position = 0
 
+    @inlinable
     package init(_ buffer: UnsafeRawBufferPointer, from position: Int = 0) {
         self.buffer = buffer
         self.position = Swift.min(Swift.max(position, 0), buffer.count)
     }
 
-    package var remaining: Int { buffer.count - position }
+    @inlinable package var remaining: Int { buffer.count - position }
 
-    @inline(__always)  // the memtable's insert loop reads each operation through these methods
+    @inlinable @inline(__always)  // the memtable's insert loop reads each operation through these methods
     package mutating func read<Integer: FixedWidthInteger>(_ type: Integer.Type) -> Integer? {
         guard remaining >= MemoryLayout<Integer>.size else { return nil }
         let value = buffer.loadUnaligned(fromByteOffset: position, as: type)
@@ -21,7 +23,7 @@ package struct BufferReader {
     }
 
     /// LEB128; nil also when it is longer than 64 bits or not in its shortest form.
-    @inline(__always)
+    @inlinable @inline(__always)
     package mutating func readVarint() -> UInt64? {
         var value: UInt64 = 0
         var shift: UInt64 = 0

@@ -4,8 +4,14 @@
 
 /// 64-bit hash of a byte string by folded 128-bit products, eight bytes a step.
 @inline(__always)  // once per point read; the call would cost as much as the work
-func keyHash(_ bytes: UnsafeRawBufferPointer) -> UInt64 {
-    var state = 0x2d35_8dcc_aa6c_78a5 ^ (UInt64(truncatingIfNeeded: bytes.count) &* 0x9e37_79b9_7f4a_7c15)
+func keyHash(_ bytes: UnsafeRawBufferPointer) -> UInt64 { keyHash(bytes, from: 0x2d35_8dcc_aa6c_78a5) }
+
+/// The hash for a table in memory whose keys clients choose. They can't make keys collide without knowing `secret`.
+package func keyHash(_ bytes: UnsafeRawBufferPointer, secret: UInt64) -> UInt64 { keyHash(bytes, from: secret) }
+
+@inline(__always)
+private func keyHash(_ bytes: UnsafeRawBufferPointer, from start: UInt64) -> UInt64 {
+    var state = start ^ (UInt64(truncatingIfNeeded: bytes.count) &* 0x9e37_79b9_7f4a_7c15)
     var position = 0
     while position &+ 8 <= bytes.count {
         let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: position, as: UInt64.self))

@@ -80,7 +80,7 @@ struct RESPAccess {
     /// Has no default, so that a new kind of request needs a decision here.
     private func check(_ request: RESPRequest, bytes: Int) throws(AccessRefusal) {
         switch request {
-        case .get, .read, .put, .change: return
+        case .get, .read, .put, .steps, .change: return
         // The request layer counts the plans that reach the store.
         case .plan(let plan) where plan.needsStore: return
         case .scan, .between, .transaction(.exec), .transaction(.watch): return try caller.requireAuthenticated()

@@ -8,8 +8,8 @@ import NIOCore
 struct RESPAnswers {
     /// How the store's answer becomes a reply.
     private struct Expected {
-        /// Answered with the number that the write gave, not with +OK.
-        var isNumber: Bool = false
+        /// Nil for a plain read or write, and for a plan.
+        var shape: RESPShape?
         var isBarrier: Bool = false
         var isWriteWithValues: Bool = false
         var hasScripts: Bool = false
@@ -23,7 +23,7 @@ struct RESPAnswers {
     /// The protocol's version. Change it only while ``count`` is 0.
     var version = 2
     private var queue: AnswerQueue<Expected, RESPReply> = AnswerQueue()
-    /// The requests in flight that are answered by a number or by a plan. Without any, no answer looks up its request.
+    /// The requests in flight that have a shape or a plan. Without any, no answer looks up its request.
     private var unusualCount: Int = 0
     private var output = ByteBuffer()
     /// The requests in flight that write and return values.
@@ -67,10 +67,9 @@ struct RESPAnswers {
         inflatingTag.map { $0 >= queue.oldest } == true || inFlightBytes > inFlight * RESPLimits.smallRequestBytesMax
     }
 
-    /// Whether the values that a plan returns may be large. In a pipeline, the stored values tell that.
-    func mayBeLarge(_ plan: RESPPlan, in store: @autoclosure () -> (any KeyValueBatchService)?) -> Bool {
-        guard inFlight > 0, !mayInflate, !budget.isHalfSpent, let bytes = store().flatMap(plan.valueBytes)
-        else { return true }
+    /// Whether the values that a write returns may be large. In a pipeline, the bytes of the stored values tell that.
+    func mayBeLarge(storedBytes: () -> Int?) -> Bool {
+        guard inFlight > 0, !mayInflate, !budget.isHalfSpent, let bytes = storedBytes() else { return true }
         return bytes > MemoryBudget.smallBytesMax
     }
 
@@ -88,21 +87,29 @@ struct RESPAnswers {
     }
 
     /// Reserves the place of the store's answer, and returns its tag.
-    mutating func expect(bytes: Int, isNumber: Bool = false) -> UInt64 {
-        if isNumber { unusualCount += 1 }
-        return queue.expect(Expected(isNumber: isNumber), bytes: bytes)
+    mutating func expect(bytes: Int) -> UInt64 { queue.expect(Expected(), bytes: bytes) }
+
+    /// Reserves the place of a write's answer, and returns its tag.
+    mutating func expect(
+        _ shape: RESPShape, bytes: Int, isWriteWithValues: Bool = false, traits: StepTraits = .writes
+    ) -> UInt64 {
+        expect(Expected(shape: shape, isWriteWithValues: isWriteWithValues), bytes: bytes, traits: traits)
     }
 
     /// Reserves the place of a plan's answer, and returns its tag.
     mutating func expect(_ plan: RESPPlan, bytes: Int, isWriteWithValues: Bool, traits: StepTraits) -> UInt64 {
         isBlocked = plan.isBarrier
+        let expected = Expected(
+            isBarrier: plan.isBarrier, isWriteWithValues: isWriteWithValues, hasScripts: !plan.scripts.isEmpty,
+            isRead: !traits.contains(.writes), reply: plan.reply)
+        return expect(expected, bytes: bytes, traits: traits)
+    }
+
+    private mutating func expect(_ expected: Expected, bytes: Int, traits: StepTraits) -> UInt64 {
         unusualCount += 1
-        if isWriteWithValues { writesWithValues += 1 }
+        if expected.isWriteWithValues { writesWithValues += 1 }
         if traits.contains(.inflates) { inflatingTag = queue.next }
-        return queue.expect(
-            Expected(
-                isBarrier: plan.isBarrier, isWriteWithValues: isWriteWithValues, hasScripts: !plan.scripts.isEmpty,
-                isRead: !traits.contains(.writes), reply: plan.reply), bytes: bytes)
+        return queue.expect(expected, bytes: bytes)
     }
 
     /// Adds an answer that needs no store.
@@ -152,7 +159,7 @@ struct RESPAnswers {
     mutating func accept(_ answer: KeyAnswer, to tag: UInt64, isLoneScript: Bool) -> Int {
         var expected: Expected?
         if case .value = answer {} else if unusualCount > 0, tag != queue.next { expected = queue.openRequest(tag) }
-        if let expected, expected.isNumber || expected.reply != nil { unusualCount -= 1 }
+        if let expected, expected.shape != nil || expected.reply != nil { unusualCount -= 1 }
         if expected?.isBarrier == true { isBlocked = false }
         if expected?.isWriteWithValues == true { writesWithValues -= 1 }
         switch answer {
@@ -162,13 +169,13 @@ struct RESPAnswers {
             skipOldest()
         case .value(let value): put(value.map { .bulk(Array($0)) } ?? .null, for: tag)
         case .number(let number):
-            put(expected?.isNumber == true ? .integer(Int(truncatingIfNeeded: number)) : .ok, for: tag)
+            put(expected?.shape == .number ? .integer(Int(truncatingIfNeeded: number)) : .ok, for: tag)
         case .failed(let error, let id):
             let failure = expected?.isRead == true ? error.ofRead : error
             fail(RESPReply(failure: failure, request: id), for: tag, isLoneScript)
         case .refused(let refusal, _): fail(RESPReply(refusal), for: tag, isLoneScript)
         case .keyspace(let answer):
-            let reply = RESPReply(answer, by: expected?.reply ?? RESPPlan.replyToPut)
+            let reply = RESPReply(answer) { expected?.reply?($0) ?? (expected?.shape ?? .put).reply(to: $0) }
             put(reply, for: tag)
             return reply.valueBytes
         }

@@ -60,8 +60,8 @@ extension RESPCommand {
         getter("pttl", .milliseconds, "Gives a key's time to live in milliseconds."),
         getter("expiretime", .unixSeconds, "Gives a key's deadline in Unix seconds."),
         getter("pexpiretime", .unixMilliseconds, "Gives a key's deadline in Unix milliseconds."),
-        RESPCommand("persist", 2, "write fast", .one, "Removes a key's deadline.") {
-            .plan(.number(.expire(key: $0.argument(1), .never, if: .hasOne)))
+        RESPCommand("persist", 2, "write fast", .one, "Removes a key's deadline.") { _ in
+            .steps(RESPSteps(.expire(.never, if: .hasOne), .number))
         },
     ]
 
@@ -91,7 +91,7 @@ extension RESPCommand {
             return .reply(.error("ERR GT and LT options at the same time are not compatible"))
         }
         return unit.read(parser, at: 2, mustBePositive: false) {
-            .plan(.number(.expire(key: parser.argument(1), $0, if: conditions)))
+            .steps(RESPSteps(.expire($0, if: conditions), .number))
         }
     }
 }

@@ -14,9 +14,11 @@ extension RESPCommand {
         RESPCommand("type", 2, "readonly fast", .one, "Says whether a key holds a string or is missing.") { _ in
             .read(.type)
         },
-        RESPCommand("rename", 3, "write", .two, "Moves a value and its deadline to another key.", read: rename),
-        RESPCommand("renamenx", 3, "write fast", .two, "Renames a key if the new one is missing.") {
-            .plan(.number(.copy(from: $0.argument(1), to: $0.argument(2), replaces: false, deletesSource: true)))
+        RESPCommand("rename", 3, "write", .two, "Moves a value and its deadline to another key.") { _ in
+            .steps(RESPSteps(.copy(replaces: true, deletesSource: true), .ok, operand: 2))
+        },
+        RESPCommand("renamenx", 3, "write fast", .two, "Renames a key if the new one is missing.") { _ in
+            .steps(RESPSteps(.copy(replaces: false, deletesSource: true), .number, operand: 2))
         },
         RESPCommand("copy", -3, "write denyoom", .two, "Copies a value and its deadline to another key.", read: copy),
         RESPCommand("move", 3, "write fast", .one, "Moves a key to another database.", read: move),
@@ -36,12 +38,6 @@ extension RESPCommand {
         let keys = parser.arguments(from: 1)
         guard keys.count <= RESPLimits.keysPerDeleteMax else { return .plan(.delete(keys)) }
         return .change(.write(.deleteCounting(keys: keys), session: nil))
-    }
-
-    private static func rename(_ parser: RESPParser) -> RESPRequest {
-        let step: TransactionStep = .copy(
-            from: parser.argument(1), to: parser.argument(2), replaces: true, deletesSource: true)
-        return .plan(RESPPlan(step) { $0.number == nil ? nil : RESPReply.ok })
     }
 
     private static func copy(_ parser: RESPParser) -> RESPRequest {

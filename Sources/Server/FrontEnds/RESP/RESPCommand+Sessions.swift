@@ -44,8 +44,11 @@ extension RESPRequest {
             row.writes, row.name != RESPCommand.sessionRow.name
         else { return .refusal(.error("ERR a session takes a command that writes, such as SET, DEL or INCR")) }
         let request = row.request(parser)
+        if case .increment(let amount)? = request.steps?.action {
+            return .change(.write(.increment(key: parser.argument(1), by: amount), session: session))
+        }
         switch request {
-        case .put(let put) where put.isPlain:
+        case .put(let put) where put.milliseconds == 0:
             return .change(.write(.put(key: parser.argument(1), value: parser.argument(2)), session: session))
         case .change(.write(let write, _)): return .change(.write(write, session: session))
         case .between(let make):

@@ -1,5 +1,4 @@
-// The commands that read and write values. GET and the usual forms of SET are not plans, so that their bytes are not
-// copied. Nor are the integer increments, which also work while a cluster is below the feature level of transactions.
+// The commands that read and write values.
 import FrontEndKit
 import KeyValue
 
@@ -13,29 +12,31 @@ extension RESPCommand {
         RESPCommand("set", -3, writes, .one, "Writes a value, perhaps with a condition and a deadline.") {
             $0.argumentCount == 3 ? .put(RESPPut()) : setWithOptions($0)
         },
-        RESPCommand("incr", 2, edits, .one, "Adds 1 to an integer.") { increment($0, by: 1) },
-        RESPCommand("decr", 2, edits, .one, "Subtracts 1 from an integer.") { increment($0, by: -1) },
-        RESPCommand("incrby", 3, edits, .one, "Adds to an integer.") { increment($0, by: $0.integer(2)) },
+        RESPCommand("incr", 2, edits, .one, "Adds 1 to an integer.") { _ in increment(by: 1) },
+        RESPCommand("decr", 2, edits, .one, "Subtracts 1 from an integer.") { _ in increment(by: -1) },
+        RESPCommand("incrby", 3, edits, .one, "Adds to an integer.") { increment(by: $0.integer(2)) },
         RESPCommand("decrby", 3, edits, .one, "Subtracts from an integer.", read: decrement),
-        RESPCommand("incrbyfloat", 3, edits, .one, "Adds to a decimal number.", read: incrementDecimal),
+        RESPCommand("incrbyfloat", 3, edits, .one, "Adds to a decimal number.") { _ in
+            .steps(RESPSteps(.incrementDecimal, .bytes, operand: 2))
+        },
         RESPCommand("setex", 4, writes, .one, "Writes a value that lives for some seconds.") {
             setExpiring($0, .seconds)
         },
         RESPCommand("psetex", 4, writes, .one, "Writes a value that lives for some milliseconds.") {
             setExpiring($0, .milliseconds)
         },
-        RESPCommand("setnx", 3, edits, .one, "Writes a value if the key is missing.") {
-            .plan(.number(.put(KeyPut(key: $0.argument(1), value: $0.argument(2), condition: .absent))))
+        RESPCommand("setnx", 3, edits, .one, "Writes a value if the key is missing.") { _ in
+            .steps(RESPSteps(.put(KeyStep.Put(exists: false)), .number, operand: 2))
         },
-        RESPCommand("getset", 3, edits, .one, "Writes a value and returns the previous one.") {
-            .plan(.set(KeyPut(key: $0.argument(1), value: $0.argument(2), returnsPrevious: true)))
+        RESPCommand("getset", 3, edits, .one, "Writes a value and returns the previous one.") { _ in
+            .steps(RESPSteps(.put(KeyStep.Put(returnsPrevious: true)), .value, operand: 2))
         },
         RESPCommand("getex", -2, "write fast", .one, "Reads a value and changes its deadline.", read: getAndExpire),
-        RESPCommand("getdel", 2, "write fast", .one, "Deletes a key and returns its value.") {
-            .plan(RESPPlan(.delete(.key($0.argument(1)), returnsPrevious: true)) { RESPReply(valueOf: $0.record) })
+        RESPCommand("getdel", 2, "write fast", .one, "Deletes a key and returns its value.") { _ in
+            .steps(RESPSteps(.delete(returnsPrevious: true), .value))
         },
-        RESPCommand("delifeq", 3, "write fast", .one, "Deletes a key if it has the given value.") {
-            .plan(.number(.delete(.key($0.argument(1)), ifValue: $0.argument(2))))
+        RESPCommand("delifeq", 3, "write fast", .one, "Deletes a key if it has the given value.") { _ in
+            .steps(RESPSteps(.delete(returnsPrevious: false), .number, compared: 2))
         },
         RESPCommand("mget", -2, reads, .all, "Reads several values atomically.") { _ in .read(.values) },
         RESPCommand("mset", -3, writes, .pairs, "Writes several values atomically.") {
@@ -44,8 +45,8 @@ extension RESPCommand {
         RESPCommand("msetnx", -3, writes, .pairs, "Writes several values if all the keys are missing.") {
             setSeveral($0, onlyIfAllAreMissing: true)
         },
-        RESPCommand("append", 3, edits, .one, "Adds bytes to the end of a value.") {
-            .plan(.number(.append(key: $0.argument(1), suffix: $0.argument(2))))
+        RESPCommand("append", 3, edits, .one, "Adds bytes to the end of a value.") { _ in
+            .steps(RESPSteps(.append, .number, operand: 2))
         },
         RESPCommand("strlen", 2, reads, .one, "Gives the length of a value.") { _ in .read(.part(.length)) },
         RESPCommand("getrange", 4, "readonly", .one, "Reads a part of a value.", read: getRange),
@@ -96,81 +97,63 @@ extension RESPCommand {
     private static func setWithOptions(_ parser: RESPParser) -> RESPRequest {
         guard let options = Options(parser, isSet: true) else { return .syntaxError }
         guard let unit = RESPTimeUnit(option: options.expiry) else {
-            return put(parser, valueIndex: 2, options.expiry == 0 ? .never : .unchanged, options)
+            return put(valueIndex: 2, options.expiry == 0 ? .never : .unchanged, options)
         }
         return unit.read(parser, at: options.expiryIndex, mustBePositive: true) {
-            put(parser, valueIndex: 2, $0, options)
+            put(valueIndex: 2, $0, options)
         }
     }
 
     private static func setExpiring(_ parser: RESPParser, _ unit: RESPTimeUnit) -> RESPRequest {
-        unit.read(parser, at: 2, mustBePositive: true) { put(parser, valueIndex: 3, $0, nil) }
+        unit.read(parser, at: 2, mustBePositive: true) { put(valueIndex: 3, $0, nil) }
     }
 
-    private static func put(
-        _ parser: RESPParser, valueIndex: Int, _ expiry: KeyExpiry, _ options: Options?
-    ) -> RESPRequest {
-        var put = RESPPut(valueIndex: valueIndex)
-        switch options?.condition ?? 0 {
-        case CommandName.nx: put.condition = .absent
-        case CommandName.xx: put.condition = .present
-        case CommandName.ifEqual: put.condition = .value(index: options?.conditionIndex ?? 0)
-        default: break
+    private static func put(valueIndex: Int, _ expiry: KeyExpiry, _ options: Options?) -> RESPRequest {
+        let (condition, returnsPrevious) = (options?.condition ?? 0, options?.returnsPrevious ?? false)
+        if condition == 0, !returnsPrevious {
+            if expiry == .never { return .put(RESPPut(valueIndex: valueIndex)) }
+            if case .after(let milliseconds) = expiry, (1...BorrowedPut.timeToLiveMax).contains(milliseconds) {
+                return .put(RESPPut(valueIndex: valueIndex, milliseconds: milliseconds))
+            }
         }
-        if case .after(let milliseconds) = expiry, milliseconds <= BorrowedPut.timeToLiveMax {
-            put.milliseconds = milliseconds
-        }
-        let returnsPrevious = options?.returnsPrevious ?? false
-        if !returnsPrevious, put.milliseconds > 0 || expiry == .never { return .put(put) }
-        var step = parser.withPut(put) { $0.step }
-        (step.expiry, step.returnsPrevious) = (expiry, returnsPrevious)
-        return .plan(.set(step))
+        let exists: Bool? = condition == CommandName.nx ? false : condition == CommandName.xx ? true : nil
+        let put = KeyStep.Put(expiry: expiry, exists: exists, returnsPrevious: returnsPrevious)
+        return .steps(
+            RESPSteps(
+                .put(put), returnsPrevious ? .value : .put, operand: valueIndex, compared: options?.conditionIndex ?? 0)
+        )
     }
 
     private static func getAndExpire(_ parser: RESPParser) -> RESPRequest {
         guard let options = Options(parser, isSet: false) else { return .syntaxError }
-        let key = parser.argument(1)
-        let read: RESPPlan = .value(of: key)
         func expiring(_ expiry: KeyExpiry, if conditions: ExpiryConditions) -> RESPRequest {
-            .plan(RESPPlan(steps: read.steps + [.expire(key: key, expiry, if: conditions)], reply: read.reply))
+            .steps(RESPSteps(.expire(expiry, if: conditions), .value, count: .oneAfterRead))
         }
         guard let unit = RESPTimeUnit(option: options.expiry) else {
-            return options.expiry == 0 ? .plan(read) : expiring(.never, if: .hasOne)
+            return options.expiry == 0 ? .get : expiring(.never, if: .hasOne)
         }
         return unit.read(parser, at: options.expiryIndex, mustBePositive: true) { expiring($0, if: []) }
     }
 
     // MARK: Numbers
 
-    private static func increment(_ parser: RESPParser, by amount: Int64?) -> RESPRequest {
-        guard let amount else { return .notAnInteger }
-        return .change(.write(.increment(key: parser.argument(1), by: amount), session: nil))
+    private static func increment(by amount: Int64?) -> RESPRequest {
+        amount.map { .steps(RESPSteps(.increment(by: $0), .number)) } ?? .notAnInteger
     }
 
     private static func decrement(_ parser: RESPParser) -> RESPRequest {
         let amount = parser.integer(2)
         guard amount != Int64.min else { return .reply(.error("ERR decrement would overflow")) }
-        return increment(parser, by: amount.map { -$0 })
-    }
-
-    private static func incrementDecimal(_ parser: RESPParser) -> RESPRequest {
-        let step: TransactionStep = .incrementDecimal(key: parser.argument(1), by: parser.argument(2))
-        return .plan(
-            RESPPlan(step) { result in
-                guard case .bytes(let sum?) = result else { return nil }
-                return .bulk(sum)
-            })
+        return increment(by: amount.map { -$0 })
     }
 
     // MARK: Several keys
 
     private static func setSeveral(_ parser: RESPParser, onlyIfAllAreMissing: Bool) -> RESPRequest {
         guard parser.argumentCount % 2 == 1 else { return .reply(.wrongArity(parser.text(0).lowercased())) }
-        let places = 0..<parser.argumentCount / 2
-        let steps: [TransactionStep] = places.map {
-            .put(KeyPut(key: parser.argument(2 * $0 + 1), value: parser.argument(2 * $0 + 2)))
-        }
-        guard onlyIfAllAreMissing else { return .plan(RESPPlan(steps: steps) { _ in .ok }) }
+        let puts = RESPSteps(.put(KeyStep.Put()), .ok, operand: 2, count: .pairs)
+        guard onlyIfAllAreMissing else { return .steps(puts) }
+        let (steps, places) = (puts.plan(parser).steps, 0..<parser.argumentCount / 2)
         let missing = places.map { KeyComparison(.key(parser.argument(2 * $0 + 1)), .equal, .modRevision(0)) }
         return .plan(.number(.transaction(KeyTransaction(if: missing, then: steps, seesEarlierSteps: true))))
     }
@@ -185,11 +168,11 @@ extension RESPCommand {
     private static func setRange(_ parser: RESPParser) -> RESPRequest {
         guard let offset = parser.integer(2) else { return .notAnInteger }
         guard offset >= 0 else { return .reply(.error("ERR offset is out of range")) }
-        let bytes = parser.argument(3)
-        guard !bytes.isEmpty else { return .read(.part(.length)) }
-        guard Int(offset) <= KeyValueLimits.valueBytesMax - bytes.count else {
+        let count = parser.withArgument(3) { $0.count }
+        guard count > 0 else { return .read(.part(.length)) }
+        guard Int(offset) <= KeyValueLimits.valueBytesMax - count else {
             return .reply(RESPReply(StepFailure.valueTooLong))
         }
-        return .plan(.number(.overwrite(key: parser.argument(1), offset: Int(offset), bytes: bytes)))
+        return .steps(RESPSteps(.overwrite(offset: Int(offset)), .number, operand: 3))
     }
 }

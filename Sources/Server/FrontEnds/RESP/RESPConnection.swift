@@ -235,7 +235,7 @@ extension RESPConnection {
         {
             return run(plan, amongWrites: true)
         }
-        // The short paths of GET, SET and INCR lead to database 0.
+        // Borrowed keys belong to database 0.
         if database != .zero, let plan = request.asPlan(parser, in: database) { return run(plan) }
         switch request {
         case .reply(let answer), .refusal(let answer):
@@ -286,11 +286,23 @@ extension RESPConnection {
         case .put(let put):
             guard enter(.writing) else { return false }
             parser.withPut(put) { requests.submit($0, track(operations.keys.put, bytes: $0.byteCount)) }
+        case .steps(let steps): return enter(.writing) && steps.lend(from: parser) { submit($0, steps.shape) }
         case .change(let change):
             guard enter(.writing) else { return false }
-            requests.submit(
-                change, track(operations.keys.of(change), bytes: change.byteCount, isNumber: change.isAnsweredByNumber))
+            let tag = answers.expect(change.isAnsweredByNumber ? .number : .put, bytes: change.byteCount)
+            requests.submit(change, keyRequest(tag, operations.keys.of(change), bytes: change.byteCount))
         }
+        return true
+    }
+
+    /// Returns false if the steps have to wait for the requests in flight.
+    private func submit(_ steps: KeySteps, _ shape: RESPShape) -> Bool {
+        let (traits, bytes) = (steps.traits, steps.dataBytes)
+        let isWriteWithValues =
+            traits.contains(.returnsValues) && answers.mayBeLarge { requests.store?.valueBytes(of: steps.all[0].key) }
+        guard !isWriteWithValues || answers.allowsWriteWithValues else { return false }
+        let tag = answers.expect(shape, bytes: bytes, isWriteWithValues: isWriteWithValues, traits: traits)
+        requests.submit(steps, keyRequest(tag, operations.keys.of(steps), bytes: bytes))
         return true
     }
 
@@ -332,7 +344,8 @@ extension RESPConnection {
         let (request, traits) = (KeyspaceRequest.transaction(whole), whole.traits)
         guard enter(traits.contains(.writes) || amongWrites ? .writing : .reading) else { return false }
         let isWriteWithValues =
-            phase == .writing && traits.contains(.returnsValues) && answers.mayBeLarge(plan, in: requests.store)
+            phase == .writing && traits.contains(.returnsValues)
+            && answers.mayBeLarge { requests.store.flatMap(plan.valueBytes) }
         guard !isWriteWithValues || answers.allowsWriteWithValues else { return false }
         let bytes = request.byteCount
         let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: isWriteWithValues, traits: traits)
@@ -411,8 +424,8 @@ extension RESPConnection {
     }
 
     /// Reserves the place of the store's answer.
-    private func track(_ operation: OperationMetrics, bytes: Int, isNumber: Bool = false) -> KeyTicket {
-        keyRequest(answers.expect(bytes: bytes, isNumber: isNumber), operation, bytes: bytes)
+    private func track(_ operation: OperationMetrics, bytes: Int) -> KeyTicket {
+        keyRequest(answers.expect(bytes: bytes), operation, bytes: bytes)
     }
 
     private func keyRequest(_ tag: UInt64, _ operation: OperationMetrics, bytes: Int) -> KeyTicket {

@@ -90,9 +90,8 @@ struct RESPPlan {
             default: continue
             }
             // The key is only read during the call.
-            guard case .key(let key) = range,
-                key.withUnsafeBytes({ store.withValueInMemory(of: $0) { bytes += $0?.count ?? 0 } })
-            else { return nil }
+            guard case .key(let key) = range, let own = key.withUnsafeBytes(store.valueBytes) else { return nil }
+            bytes += own
         }
         return bytes
     }
@@ -123,34 +122,22 @@ extension RESPPlan {
         }
     }
 
-    static func value(of key: [UInt8]) -> RESPPlan { read(key, .records) { record, _ in RESPReply(valueOf: record) } }
-
-    /// The reply to a SET that does not ask for the previous value.
-    static func replyToPut(_ outcome: Outcome) -> RESPReply {
-        switch outcome.results.first {
-        case .put(let isWritten, _)?: isWritten ? .ok : .null
-        case .failed(let failure)?: RESPReply(failure)
-        default: .mismatch
-        }
-    }
-
-    /// SET with any options.
-    static func set(_ put: KeyPut) -> RESPPlan {
-        let returnsPrevious = put.returnsPrevious
-        return RESPPlan(.put(put)) { result in
-            guard case .put(let isWritten, let previous) = result else { return nil }
-            return returnsPrevious ? RESPReply(valueOf: previous) : isWritten ? .ok : .null
-        }
-    }
-
     static func delete(_ keys: [[UInt8]]) -> RESPPlan { sum(keys.map { .delete(.key($0)) }) }
 
     /// Answers with the step's number.
-    static func number(_ step: TransactionStep) -> RESPPlan { RESPPlan(step) { $0.number.map(RESPReply.integer) } }
+    static func number(_ step: TransactionStep) -> RESPPlan { RESPPlan(steps: [step], reply: RESPShape.number.reply) }
 
     /// Answers with the sum of the steps' numbers.
     static func sum(_ steps: [TransactionStep]) -> RESPPlan {
         RESPPlan(steps: steps) { outcome in .integer(outcome.results.reduce(0) { $0 &+ ($1.number ?? 0) }) }
+    }
+}
+
+extension KeyValueBatchService {
+    /// The size of a key's value; nil unless memory tells it.
+    func valueBytes(of key: UnsafeRawBufferPointer) -> Int? {
+        var bytes = 0
+        return withValueInMemory(of: key) { bytes = $0?.count ?? 0 } ? bytes : nil
     }
 }
 

@@ -73,9 +73,7 @@ enum RESPRead {
                 Self.time(exists: record != nil, record?.deadline.map { ($0, now) }, in: unit)
             }
         case .part(let part):
-            var query = RangeQuery(.key(parser.argument(1)))
-            query.part = part
-            return RESPPlan(.range(query), reply: Self.cut)
+            return RESPPlan(.range(RangeQuery(.key(parser.argument(1)), part: part)), reply: Self.cut)
         }
     }
 

@@ -10,10 +10,12 @@ enum RESPRequest {
     case get
     /// Any other command that only reads the keys which it names.
     case read(RESPRead)
-    /// A SET that answers +OK, or null if its condition does not hold. Its bytes stay in the parser's buffer.
+    /// A SET without a condition. Its bytes stay in the parser's buffer.
     case put(RESPPut)
-    /// SET in a session and DELETE answer +OK, whether or not the key existed. Increments and decrements answer the new
-    /// value. DEL answers the number of keys that existed.
+    /// Any other command that writes the keys which it names.
+    case steps(RESPSteps)
+    /// SET in a session and DELETE answer +OK, whether or not the key existed. An increment in a session answers the
+    /// new value. DEL answers the number of keys that existed.
     indirect case change(KeyOperation)
     /// Any other command on keys.
     indirect case plan(RESPPlan)
@@ -43,18 +45,9 @@ enum RESPRequest {
 
 /// Where the parts of a put stand among a command's arguments. The key is argument 1.
 struct RESPPut {
-    enum Condition {
-        case always, absent, present
-        case value(index: Int)
-    }
-
     var valueIndex: Int = 2
     /// The time to live; 0 for none.
     var milliseconds: Int64 = 0
-    var condition: Condition = .always
-
-    /// Whether it has no options.
-    var isPlain: Bool { if case .always = condition { milliseconds == 0 } else { false } }
 }
 
 extension RESPRequest {
@@ -77,19 +70,30 @@ extension RESPRequest {
             case .plan(let plan): plan
             case .between(let make): make(database)
             case .reply(let reply): RESPPlan(reply)
-            case .get: .value(of: parser.argument(1))
             case .read(let read): read.plan(parser)
-            case .put(let put): parser.withPut(put) { .set($0.step) }
             case .change(.write(let write, let session)): Self.plan(of: write, session: session)
-            default: nil
+            default: steps?.plan(parser)
             }
         return plan?.inside(database)
+    }
+
+    /// Nil unless the request can be lent as steps.
+    var steps: RESPSteps? {
+        switch self {
+        case .steps(let steps): return steps
+        case .get: return RESPSteps(.read(.records), .value)
+        case .put(let put):
+            let expiry: KeyExpiry = put.milliseconds == 0 ? .never : .after(milliseconds: put.milliseconds)
+            return RESPSteps(.put(KeyStep.Put(expiry: expiry)), .put, operand: put.valueIndex)
+        default: return nil
+        }
     }
 
     private static func plan(of write: KeyValueWrite, session: WriteSequence?) -> RESPPlan {
         var plan: RESPPlan =
             switch write {
-            case .put(let key, let value): .set(KeyPut(key: key, value: value))
+            case .put(let key, let value):
+                RESPPlan(steps: [.put(KeyPut(key: key, value: value))], reply: RESPShape.put.reply)
             case .delete(let key): RESPPlan(.delete(.key(key))) { _ in .ok }
             case .deleteCounting(let keys): .delete(keys)
             case .increment(let key, let amount): .number(.increment(key: key, by: amount))
@@ -158,17 +162,10 @@ extension RESPParser {
     /// Lends the parsed command's bytes as a put.
     func withPut<Value>(_ put: RESPPut, _ body: (BorrowedPut) -> Value) -> Value {
         withArguments { arguments in
-            let condition: BorrowedPut.Condition =
-                switch put.condition {
-                case .always: .always
-                case .absent: .absent
-                case .present: .present
-                case .value(let index): .value(arguments[index])
-                }
-            return body(
+            body(
                 BorrowedPut(
                     key: arguments[1], value: arguments[put.valueIndex],
-                    milliseconds: put.milliseconds == 0 ? nil : put.milliseconds, condition: condition))
+                    milliseconds: put.milliseconds == 0 ? nil : put.milliseconds))
         }
     }
 

@@ -63,7 +63,8 @@ final class RESPTransaction {
             return nil
         case .scan, .info, .client, .reset, .crossProtocol, .scriptControl: return nil
         case .script(let call): return enqueue(RESPPlan(call, in: database), bytes: parser.argumentBytes)
-        case .get, .read, .put, .change, .plan, .between, .hello, .signIn, .transaction(.multi), .transaction(.watch):
+        case .get, .read, .put, .steps, .change, .plan, .between, .hello, .signIn, .transaction(.multi),
+            .transaction(.watch):
             guard let plan = request.asPlan(parser, in: database), plan.session == nil else {
                 return refuse(.error("ERR Command '\(parser.text(0).lowercased())' not allowed inside a transaction"))
             }

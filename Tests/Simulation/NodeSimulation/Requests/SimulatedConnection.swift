@@ -95,9 +95,15 @@ final class SimulatedConnection: KeyClient {
             // The buffers are only read during the call.
             key.withUnsafeBytes { key in
                 value.withUnsafeBytes { value in
-                    let condition: BorrowedPut.Condition = ifAbsent ? .absent : .always
-                    let put = BorrowedPut(key: key, value: value, milliseconds: milliseconds, condition: condition)
-                    node.dispatcher.submit(put, ticket)
+                    guard ifAbsent else {
+                        return node.dispatcher.submit(
+                            BorrowedPut(key: key, value: value, milliseconds: milliseconds), ticket)
+                    }
+                    let put = KeyStep.Put(
+                        expiry: milliseconds.map { .after(milliseconds: $0) } ?? .never, exists: false)
+                    [KeyStep(.put(put), key: key, operand: value)].withUnsafeBufferPointer {
+                        node.dispatcher.submit(KeySteps($0), ticket)
+                    }
                 }
             }
         }

@@ -25,4 +25,24 @@ package enum DecimalInteger {
         }
         return value
     }
+
+    /// Lends a number's text.
+    @inline(__always)  // so that the memory lies on the stack
+    static func withText(
+        of number: Int64, _ body: (UnsafeRawBufferPointer) throws(KeyspaceError) -> Void
+    ) throws(KeyspaceError) {
+        // Unsafe: 20 bytes hold a sign and 19 digits, and only those that were written are lent.
+        try withUnsafeTemporaryAllocation(byteCount: 20, alignment: 1) { (text) throws(KeyspaceError) in
+            var (start, rest) = (text.count, number.magnitude)
+            repeat {
+                start -= 1
+                (text[start], rest) = (UInt8(ascii: "0") + UInt8(rest % 10), rest / 10)
+            } while rest > 0
+            if number < 0 {
+                start -= 1
+                text[start] = UInt8(ascii: "-")
+            }
+            try body(UnsafeRawBufferPointer(rebasing: text[start...]))
+        }
+    }
 }

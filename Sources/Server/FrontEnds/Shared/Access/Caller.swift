@@ -35,7 +35,7 @@ package final class Caller: Sendable {
     package let origin: RequestOrigin
     package let authenticator: Authenticator
     /// False if the node checks neither permissions nor rates of this caller.
-    let isChecked: Bool
+    package let isChecked: Bool
     /// Valid while the table has this version. The grants are nil if the proof no longer holds.
     private let cached = Mutex<(version: UInt64, grants: Grants?)>((0, nil))
 

@@ -48,8 +48,9 @@ package struct AnswerQueue<Request, Answer> {
     /// The request of this number; nil if it has an answer already.
     @inlinable
     package func openRequest(_ number: UInt64) -> Request? {
-        guard number >= oldest, places[offset: Int(number - oldest)].answer == nil else { return nil }
-        return places[offset: Int(number - oldest)].request
+        guard number >= oldest else { return nil }
+        let place = places[offset: Int(number - oldest)]
+        return if case .none = place.answer { place.request } else { nil }
     }
 
     /// Keeps the answer to an open request until it is due.

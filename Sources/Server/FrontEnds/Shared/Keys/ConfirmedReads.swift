@@ -201,7 +201,7 @@ final class ConfirmedReads {
     // MARK: Transactions and ranges
 
     private func serve(_ read: OpenRequest, _ request: KeyspaceRequest) {
-        guard findsCapacity(read, key: .noKey) else { return }
+        guard findsCapacity(read, key: .noBytes) else { return }
         if let answer = store.answerInMemory(request) { return release(answer, to: read, request) }
         let client = read.request.client
         let batch = RequestBatch(of: open)
@@ -228,7 +228,7 @@ final class ConfirmedReads {
         let id = ObjectIdentifier(client)
         evaluations[id]?.running -= 1
         while evaluations[id]?.running ?? 0 < Self.evaluationsMax, let batch = evaluations[id]?.waiting.popFirst() {
-            if let read = batch.take(0) { serve(read, key: .noKey) }
+            if let read = batch.take(0) { serve(read, key: .noBytes) }
         }
         if evaluations[id]?.running == 0 { evaluations[id] = nil }
     }
@@ -237,7 +237,7 @@ final class ConfirmedReads {
 
     private func release(_ answer: KeyspaceAnswer, to read: OpenRequest, _ request: KeyspaceRequest) {
         if case let bytes = answer.memoryBytes, !admits(bytes, for: read) {
-            return large.enqueue(read, key: .noKey, bytes: bytes, for: self)
+            return large.enqueue(read, key: .noBytes, bytes: bytes, for: self)
         }
         let caller = read.request.caller
         guard caller.isUser else { return open.answer(read, with: .keyspace(answer)) }
@@ -281,11 +281,6 @@ final class ConfirmedReads {
             open.answer(read, with: .refused(error))
         }
     }
-}
-
-extension UnsafeRawBufferPointer {
-    /// Stands for the key of a read that is a ``KeyspaceRequest``.
-    static var noKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
 }
 
 extension [UInt8]? {

@@ -3,7 +3,8 @@
 // connections become a few proposals, and the reads share one confirmation that this node's state is current.
 //
 //   a plain SET       submit(BorrowedPut) - addWriter - handOver - propose - WritePass - finish
-//   any other write   submitOwned - start - addToPass - addWriter, and on as above
+//   steps on keys     submit(KeySteps) - addInChain - addWriter, and on as above
+//   any other write   submitOwned - start - addToPass - addInChain, and on as above
 //   a GET             get - confirm - handOver - ConfirmedReads.serve
 //
 // Writes reach the log in the order of their submission. A refused request must never reach the store. A write that an
@@ -99,15 +100,12 @@ package final class KeyDispatcher {
         users.enqueue(opened, bytes: operation.byteCount) { [self] in start(operation, opened) }
     }
 
-    /// Submits a put. It is answered by a number or by a ``KeyspaceAnswer``; always by the latter if it has a
-    /// condition.
+    /// Submits a put. It is answered by a number, or by a ``KeyspaceAnswer`` if it expires and had to wait.
     package func submit(_ put: BorrowedPut, _ request: consuming KeyTicket) {
         // A put that must wait outlives the socket's buffer, so it is copied.
         if mustWaitForUsers(request.caller) { return submitOwned(put.owned, request) }
         // A plain put is never deferred, so it needs a chain only behind a write that may be.
-        if put.isConditional || request.sender.writeOrder?.isClear == false {
-            return submitInChain(put, request)
-        }
+        if request.sender.writeOrder?.isClear == false { return submitInChain(put, request) }
         guard let write = open.begin(consume request, isWrite: true) else { return }
         guard admit(.write, key: put.key, bytes: put.byteCount, write), reads != nil || started(for: write) != nil
         else { return }
@@ -119,28 +117,30 @@ package final class KeyDispatcher {
         addWriter(consume write)
     }
 
-    /// Submits a put that an entry may defer.
     private func submitInChain(_ put: BorrowedPut, _ request: KeyTicket) {
         let order = request.sender.writeOrder
-        // A conditional put that is too large is refused with the message of a transaction.
-        if order?.mustWait == true || order?.isRefusing == true || put.isConditional && !put.isWithinLimits {
-            return submitOwned(put.owned, request)
-        }
-        guard var write = open.begin(request, isWrite: true) else { return }
-        guard !request.caller.isChecked || admit(put.withoutValues.owned, bytes: put.byteCount, write) != nil,
+        guard order?.takesWrite != false else { return submitOwned(put.owned, request) }
+        guard let write = open.begin(request, isWrite: true), admit(.write, key: put.key, bytes: put.byteCount, write),
             started(for: write) != nil
         else { return }
-        if put.isConditional, request.caller.isUser, case .keyspace(let reading, _, _) = put.withoutValues.owned {
-            write.keyspace = reading
+        addInChain(write, as: .plain, in: order) { (chain) throws(RequestError) in try writes.append(put, in: chain) }
+    }
+
+    /// Submits steps that write, as their ``KeySteps/owned`` operation. They are copied only if they have to wait.
+    package func submit(_ steps: KeySteps, _ request: consuming KeyTicket) {
+        let (order, caller) = (request.sender.writeOrder, request.caller)
+        let returnsValues = steps.traits.contains(.returnsValues)
+        guard steps.isValid, order?.takesWrite != false, !mustWaitForUsers(caller), !returnsValues || !large.isScarce
+        else { return submitOwned(steps.owned, request) }
+        guard var write = open.begin(consume request, isWrite: true) else { return }
+        if caller.isChecked {
+            guard let operation = admit(steps.withoutValues, bytes: steps.dataBytes, write) else { return }
+            if caller.isUser, case .keyspace(let reading, _, _) = operation { write.keyspace = reading }
         }
-        let placement = chains.place(put.isConditional ? .keyspace : .plain, in: order)
-        do throws(RequestError) {
-            try writes.append(put, in: placement.chain)
-        } catch {
-            return open.answer(write, with: .failed(error))
+        guard reads != nil || started(for: write) != nil else { return }
+        addInChain(write, as: steps.increment == nil ? .keyspace : .plain, in: order, mayWaitForMemory: returnsValues) {
+            writes.append(steps, in: $0)
         }
-        addWriter(write)
-        if let sent = chains.add(placement, in: order) { pass.keep(sent) }
     }
 
     /// Submits a read. The buffer is read only during the call.
@@ -201,7 +201,7 @@ package final class KeyDispatcher {
             }
             guard opened.isWrite else {
                 opened.isCheckedAgain = caller.needsConfirmation(for: consistency)
-                return confirm(opened, key: .noKey, consistency, reads)
+                return confirm(opened, key: .noBytes, consistency, reads)
             }
             if request.isWhole, reads.store.lacksWholeTransactions {
                 opened.keyspace = request
@@ -299,21 +299,32 @@ package final class KeyDispatcher {
             hold(WriteOrder.Waiter(write: pending, open: write), in: order)
             return false
         }
-        let placement = chains.place(WriteChains.Kind(pending, in: order, store), in: order)
-        do throws(RequestError) {
+        let kind = WriteChains.Kind(pending, in: order, store)
+        addInChain(write, as: kind, in: order, mayWaitForMemory: pending.mayWaitForMemory) {
+            (chain) throws(RequestError) in
             switch pending {
-            case .new(let operation):
-                try writes.append(operation, in: placement.chain)
-            case .deferred(let encoded, _, _):
-                writes.append(encoded, in: placement.chain)
+            case .new(let operation): try writes.append(operation, in: chain)
+            case .deferred(let encoded, _, _): writes.append(encoded, in: chain)
             }
-        } catch {
-            open.answer(write, with: .failed(error))
-            return true
         }
-        addWriter(write)
-        if let sent = chains.add(placement, in: order, mayWaitForMemory: pending.mayWaitForMemory) { pass.keep(sent) }
         return true
+    }
+
+    /// Lets `encode` add a write to the pass's writes, in the chain that it needs, if any.
+    @inline(__always)  // A call would copy the request.
+    private func addInChain(
+        _ write: consuming OpenRequest, as kind: WriteChains.Kind, in order: WriteOrder?,
+        mayWaitForMemory: Bool = false,
+        encode: (ChainID?) throws(RequestError) -> Void
+    ) {
+        let placement = chains.place(kind, in: order)
+        do throws(RequestError) {
+            try encode(placement.chain)
+        } catch {
+            return open.answer(write, with: .failed(error))
+        }
+        addWriter(consume write)
+        if let sent = chains.add(placement, in: order, mayWaitForMemory: mayWaitForMemory) { pass.keep(sent) }
     }
 
     private func hold(_ waiter: WriteOrder.Waiter, in order: WriteOrder?) {

@@ -166,6 +166,17 @@ package struct KeyMetrics: Sendable {
         }
     }
 
+    /// As for the transaction that has these steps.
+    package func of(_ steps: KeySteps) -> OperationMetrics {
+        guard steps.all.count == 1 else { return transaction }
+        return switch steps.all[0].action {
+        case .read: get
+        case .put, .append, .overwrite, .expire, .copy: put
+        case .delete: delete
+        case .increment, .incrementDecimal: increment
+        }
+    }
+
     private func of(_ step: TransactionStep) -> OperationMetrics {
         switch step {
         case .range(let query): if case .key = query.range { get } else { range }

@@ -63,11 +63,12 @@ final class LargeWrites {
         isSmallNode = open.output.memory.ceilingBytes(of: .answers) < OutputBudget.defaultBytesMax
     }
 
+    /// Whether writes that return values need a batch.
+    var isScarce: Bool { isSmallNode || memory.availableBytes(for: .answers) < memory.usedBytes(of: .answers) }
+
     /// Whether a write may join this pass. A write that needs a batch is then counted in the current one.
     func admits(_ write: PendingWrite) -> Bool {
-        guard write.mayWaitForMemory,
-            isSmallNode || memory.availableBytes(for: .answers) < memory.usedBytes(of: .answers)
-        else { return true }
+        guard write.mayWaitForMemory, isScarce else { return true }
         guard let batch, batch.hasCapacity else { return false }
         batch.writesLeft -= 1
         batch.requestBytesLeft -= write.byteCount

@@ -52,6 +52,9 @@ package final class WriteOrder {
     /// Whether a new write must be enqueued.
     var mustWait: Bool { isBusy && !(takesMore && waiting.isEmpty) }
 
+    /// Whether a new write may join the pass at once.
+    var takesWrite: Bool { !mustWait && !isRefusing }
+
     private var takesMore: Bool { chain != nil && deferred.isEmpty && plainWrites < Self.plainWritesMax }
 
     func enqueue(_ waiter: Waiter) {
