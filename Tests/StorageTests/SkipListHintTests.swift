@@ -1,4 +1,4 @@
-// Hints spare inserts their search. With any hints, a list gets the same links as without them.
+// Hints spare inserts their search. With any hints, a list gets the same order as without them.
 import Base
 import Memory
 import SuiteTraits
@@ -30,6 +30,19 @@ import Testing
         return rows
     }
 
+    /// Whether both lists have the same order in both directions, and each level of `other` is a part of the one below.
+    private func isSame(_ plain: borrowing SkipList, _ other: borrowing SkipList) -> Bool {
+        let (expected, rows) = (links(plain), links(other))
+        // A hint lowers a node of an arena by one level.
+        guard other.heap == nil else { return rows == expected }
+        return rows.first == expected.first && rows.last == expected.last
+            && (1..<SkipList.heightMax).allSatisfy { level in
+                let own = Set(rows[level])
+                return rows[level] == expected[level].filter(own.contains) && own.isSubset(of: rows[level - 1])
+                    && (level + 1 == SkipList.heightMax || own.isSuperset(of: expected[level + 1]))
+            }
+    }
+
     private func makeTable(_ allocator: AllocatorKind, hasIndex: Bool = false) throws -> MemTable {
         try MemTable(capacity: 16 << 20, source: PageSource(allocator), seed: 7, hasIndex: hasIndex)
     }
@@ -55,20 +68,21 @@ import Testing
             all.append(newest[number])
             if hinted.list.splice.previous(0) != newest[number] { withoutSearch += 1 }
         }
-        let isSame = links(plain.list) == links(hinted.list)
+        let isSame = isSame(plain.list, hinted.list)
         #expect(isSame && withoutSearch > 1000)
     }
 
     @Test(arguments: AllocatorKind.allCases)
     func theComingHeightsAreKnown(allocator: AllocatorKind) throws {
         let table = try makeTable(allocator)
+        let hint = put(1000, 1, into: table)
         var batch = WriteBatch()
         for number in 0..<20 { try batch.put(key: paddedKey(number), value: paddedKey(number)) }
         let isReserved = batch.lend { table.reserve($0) }
         let expected = table.list.comingLowNodes
         var low: UInt32 = 0
         for number in 0..<SkipList.prefetchKeysMax {
-            let node = put(number, 1, into: table)
+            let node = put(number, 1, into: table, hint: hint)
             if table.list.fields(node).levels == 1 { low |= 1 << number }
         }
         #expect(isReserved && low == expected && low != .max)
@@ -92,7 +106,7 @@ import Testing
             let isInserted = batch.lend { indexed.reserve($0) && indexed.insert($0, firstSequence: first) == 0 }
             try #require(isInserted)
         }
-        let isSame = links(plain.list) == links(indexed.list) && plain.list.count == indexed.list.count
+        let isSame = isSame(plain.list, indexed.list) && plain.list.count == indexed.list.count
         #expect(isSame && scattered > 20)
     }
 }

@@ -77,8 +77,8 @@ final class MemTable: Sendable {
 
     /// Prepares the inserts of a batch's next group of keys, so that their cache misses overlap.
     ///
-    /// A new version of a key goes right before the version that the index names. If its node has one level, as three
-    /// of four have, it needs no search.
+    /// A new version of a key goes right before the version that the index names. If its node has one level, as most
+    /// have, it needs no search.
     /// - Returns: a bit for each position in the group whose key was searched for.
     private func prefetchInserts(_ operations: BatchCursor, withEmptyPuts: Bool) -> UInt32 {
         // Unsafe: the buffer is used only during the call, and a hash is read only after it was written.

@@ -7,7 +7,10 @@ protocol NodePlacement {
     func address(_ node: SkipListNode, in list: borrowing SkipList) -> UnsafeMutableRawPointer
 
     /// Returns a node of undefined content and its height. The node is 0 if it can't be allocated.
-    func allocateNode(keyBytes: Int, valueBytes: Int, in list: borrowing SkipList) -> (node: SkipListNode, levels: Int)
+    /// - Parameter isOverwrite: see ``SkipListSplice/height(_:isOverwrite:)``.
+    func allocateNode(
+        keyBytes: Int, valueBytes: Int, isOverwrite: Bool, in list: borrowing SkipList
+    ) -> (node: SkipListNode, levels: Int)
 }
 
 /// The nodes follow each other in the list's arena.
@@ -19,9 +22,9 @@ struct InArena: NodePlacement {
 
     @inline(__always)
     func allocateNode(
-        keyBytes: Int, valueBytes: Int, in list: borrowing SkipList
+        keyBytes: Int, valueBytes: Int, isOverwrite: Bool, in list: borrowing SkipList
     ) -> (node: SkipListNode, levels: Int) {
-        let levels = list.splice.randomHeight()
+        let levels = SkipListSplice.height(list.splice.randomHeight(), isOverwrite: isOverwrite)
         let size = NodeSize(levels: levels, keyBytes: keyBytes, valueBytes: valueBytes)
         let start = list.arena.allocate(bytes: size.bytes)
         return (start == 0 ? 0 : start &+ UInt32(truncatingIfNeeded: size.linkBytes &>> 3), levels)
@@ -36,8 +39,9 @@ extension EntryHeap: NodePlacement {
 
     @inline(__always)
     func allocateNode(
-        keyBytes: Int, valueBytes: Int, in list: borrowing SkipList
+        keyBytes: Int, valueBytes: Int, isOverwrite: Bool, in list: borrowing SkipList
     ) -> (node: SkipListNode, levels: Int) {
+        // A reserved node got its height before anybody knew whether its key is there.
         list.takeNode(keyBytes: keyBytes, valueBytes: valueBytes, from: self)
     }
 }

@@ -35,7 +35,8 @@ extension SkipList {
     ) -> SkipListNode {
         let query = SkipListQuery(key, trailer: trailer)
         let splice = splice
-        let (node, levels) = placement.allocateNode(keyBytes: key.count, valueBytes: value.count, in: self)
+        let (node, levels) = placement.allocateNode(
+            keyBytes: key.count, valueBytes: value.count, isOverwrite: hint != 0, in: self)
         guard node != 0 else { return 0 }
         Self.writeNode(at: address(node, placement), key: key, trailer: trailer, value: value, levels: levels)
         if hint == 0 || levels > 1 || !publish(node, query, before: hint, placement) {

@@ -46,11 +46,12 @@ extension SkipList {
     /// Whether searches miss the caches: the list is large, and the last keys were not near each other.
     var isScattered: Bool { usedBytes >= Self.prefetchBytesMin && splice.credit == 0 }
 
-    /// A bit for each of the next ``prefetchKeysMax`` inserts whose node will have one level, and so can use a hint.
+    /// A bit for each of the next ``prefetchKeysMax`` inserts whose node will have one level if it has a hint.
     var comingLowNodes: UInt32 {
         var (low, random, reserved) = (UInt32(0), splice.random, splice.reserved)
         for position in 0..<Self.prefetchKeysMax {
-            let levels = reserved == 0 ? SkipListSplice.nextHeight(&random) : fields(reserved).levels
+            var levels = reserved == 0 ? SkipListSplice.nextHeight(&random) : fields(reserved).levels
+            levels = SkipListSplice.height(levels, isOverwrite: heap == nil)
             if reserved != 0 { reserved = node(after: reserved) }
             low |= (levels == 1 ? 1 : 0) &<< position
         }

@@ -64,6 +64,11 @@ struct SkipListSplice {
     @inline(__always)
     func randomHeight() -> Int { Self.nextHeight(&random) }
 
+    /// A further version of a key loses one level. Only a node of one level is linked without a search, so this makes
+    /// 15 of 16 overwrites cheap. In return, a search passes up to four times as many versions on the lowest level.
+    @inline(__always)
+    static func height(_ drawn: Int, isOverwrite: Bool) -> Int { isOverwrite ? Swift.max(1, drawn &- 1) : drawn }
+
     /// 1 with probability 3/4, each further level a quarter of the one before (xorshift64*).
     @inline(__always)
     static func nextHeight(_ word: inout UInt64) -> Int {
