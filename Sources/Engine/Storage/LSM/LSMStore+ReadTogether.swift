@@ -17,40 +17,65 @@ private struct FirstBlock {
     let offset: UInt64
 }
 
+/// What is known about one key of a group.
+private struct GroupRead: ~Copyable {
+    let hash: UInt64
+    var block: FirstBlock?
+    /// The key's newest value, if it was found in `block`, and the pin that keeps it readable.
+    var value: UnsafeRawBufferPointer?
+    var pin: BlockPin?
+}
+
 extension SuperVersion {
     /// The most keys that are prefetched together. More would push the first ones' memory out of the nearest cache.
-    private static var groupMax: Int { 16 }
+    private static var groupMax: Int { 20 }
 
     fileprivate func readTogether(
         _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, sequence: UInt64,
         _ body: (UnsafeRawBufferPointer?) -> Bool
     ) -> Int {
-        withUnsafeTemporaryAllocation(of: FirstBlock?.self, capacity: Self.groupMax) { blocks in
-            blocks.initialize(repeating: nil)
-            for place in keys.indices {
-                let position = place % Self.groupMax
-                if position == 0, keys.count > 1 {
-                    prefetchReads(UnsafeBufferPointer(rebasing: keys[place...].prefix(Self.groupMax)), noting: blocks)
+        guard keys.count != 1 else { return read(keys[0], sequence: sequence, body) ? 1 : 0 }
+        // Unsafe: the reads of a group are initialized before their use, and destroyed after it.
+        return withUnsafeTemporaryAllocation(of: GroupRead.self, capacity: Self.groupMax) { memory in
+            for start in stride(from: 0, to: keys.count, by: Self.groupMax) {
+                let group = UnsafeBufferPointer(rebasing: keys[start...].prefix(Self.groupMax))
+                let reads = memory.extracting(..<group.count)
+                prefetchReads(group, sequence: sequence, into: reads)
+                defer { reads.deinitialize() }
+                for place in group.indices {
+                    let isTaken = reads[place].value.map(body) ?? read(group[place], sequence: sequence, body)
+                    guard isTaken else { return start + place }
                 }
-                var isTaken = false
-                read(keys[place], sequence: sequence, expectedIn: blocks[position]) { isTaken = body($0) }
-                guard isTaken else { return place }
             }
             return keys.count
         }
     }
 
-    /// Prefetches the memory that the reads of these keys will need.
+    /// Prefetches the memory that the reads of these keys will need, and initializes `reads`.
     private func prefetchReads(
-        _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, noting blocks: UnsafeMutableBufferPointer<FirstBlock?>
+        _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, sequence: UInt64,
+        into reads: UnsafeMutableBufferPointer<GroupRead>
     ) {
-        for key in keys { active.prefetchSlot(of: keyHash(key)) }
         for place in keys.indices {
-            let hash = keyHash(keys[place])
-            blocks[place] = active.prefetchEntry(of: hash) ? nil : firstBlock(for: keys[place], hash: hash)
+            reads.initializeElement(at: place, to: GroupRead(hash: keyHash(keys[place])))
+            active.prefetchSlot(of: reads[place].hash)
         }
-        for case let block? in blocks.prefix(keys.count) {
+        for place in keys.indices where !active.prefetchEntry(of: reads[place].hash) {
+            reads[place].block = firstBlock(for: keys[place], hash: reads[place].hash)
+        }
+        for place in keys.indices {
+            guard let block = reads[place].block else { continue }
             block.table._withUnsafeGuaranteedRef { $0.prefetchCachedBlock(at: block.offset) }
+        }
+        for place in keys.indices {
+            let (key, hash) = (keys[place], reads[place].hash)
+            guard let block = reads[place].block, case .absent = recent(key, hash: hash, sequence: sequence) else {
+                continue
+            }
+            block.table._withUnsafeGuaranteedRef { table in
+                reads[place].value = table.prefetchValue(
+                    of: key, hash: hash, sequence: sequence, inCachedBlockAt: block.offset, pin: &reads[place].pin)
+            }
         }
     }
 
@@ -67,17 +92,12 @@ extension SuperVersion {
         return nil
     }
 
-    /// Calls `body` unless the read needs the disk.
-    private func read(
-        _ key: UnsafeRawBufferPointer, sequence: UInt64, expectedIn block: FirstBlock?,
-        _ body: (UnsafeRawBufferPointer?) -> Void
-    ) {
-        if let block, case .absent = recent(key, hash: keyHash(key), sequence: sequence) {
-            let found = block.table._withUnsafeGuaranteedRef { table in
-                table.find(key, hash: keyHash(key), sequence: sequence, inCachedBlockAt: block.offset) { body($0) }
-            }
-            if case .found? = found { return }
-        }
-        _ = withValueInMemory(of: key, sequence: sequence, body)
+    /// Returns false if the read needs the disk, or if `body` does not take the value.
+    private func read(_ key: UnsafeRawBufferPointer, sequence: UInt64, _ body: (UnsafeRawBufferPointer?) -> Bool)
+        -> Bool
+    {
+        var isTaken = false
+        _ = withValueInMemory(of: key, sequence: sequence) { isTaken = body($0) }
+        return isTaken
     }
 }

@@ -1,6 +1,7 @@
 // An open sorted table: footer, index and filter in memory, data blocks read and checked on demand. Immutable, so any
 // number of threads may read it; the file stays open until the last reader lets go, also when its name is gone.
 import Base
+internal import CEngine
 internal import FileIO
 internal import Memory
 
@@ -279,19 +280,27 @@ final class Table: Sendable {
         case .pastTheEnd: return missing
         case .unknown: return nil
         case .at(let offset):
-            return find(key, hash: hash, sequence: sequence, covered: covered, inCachedBlockAt: offset, read)
+            guard let pin = cache?.pin(table: identity.number, offset: offset) else { return nil }
+            defer { extendLifetime(pin) }
+            guard let view = BlockView(pin.bytes, isKnown: true) else { return nil }
+            return Self.find(key, hash: hash, sequence: sequence, covered: covered, in: view, read)
         }
     }
 
-    /// Looks for `key` in the data block at `offset`; nil if the block is not cached.
-    func find<Value>(
-        _ key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, covered: UInt64 = 0,
-        inCachedBlockAt offset: UInt64, _ read: (UnsafeRawBufferPointer) -> Value
-    ) -> Lookup<Value>? {
-        guard let pin = cache?.pin(table: identity.number, offset: offset) else { return nil }
-        defer { extendLifetime(pin) }
-        guard let view = BlockView(pin.bytes, isKnown: true) else { return nil }
-        return Self.find(key, hash: hash, sequence: sequence, covered: covered, in: view, read)
+    /// Finds a key's value in a data block of a table without range deletes, and starts to load its beginning.
+    /// - Returns: nil if the block is not cached, or has no value of the key. The bytes are valid while `pin` lives.
+    func prefetchValue(
+        of key: UnsafeRawBufferPointer, hash: UInt64, sequence: UInt64, inCachedBlockAt offset: UInt64,
+        pin: inout BlockPin?
+    ) -> UnsafeRawBufferPointer? {
+        pin = cache?.pin(table: identity.number, offset: offset)
+        guard let bytes = pin?.bytes, let view = BlockView(bytes, isKnown: true),
+            case .found(let value) = Self.find(key, hash: hash, sequence: sequence, covered: 0, in: view, { $0 })
+        else { return nil }
+        for line in stride(from: 0, through: min(value.count, 256), by: 64) {
+            strata_prefetch(value.baseAddress?.advanced(by: line))
+        }
+        return value
     }
 
     func prefetchCacheSlots(ofBlockAt offset: UInt64) { cache?.prefetchSlots(table: identity.number, offset: offset) }
