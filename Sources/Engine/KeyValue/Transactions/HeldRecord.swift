@@ -52,6 +52,8 @@ package struct KeyDigest: Hashable, Sendable {
 
     package init(_ key: UnsafeRawBufferPointer) { value = keyHash(key, secret: Self.secret) }
 
+    package init(_ key: [UInt8]) { self = key.withUnsafeBytes { KeyDigest($0) } }
+
     // swift-format-ignore: NoLeadingUnderscores
     package func _rawHashValue(seed: Int) -> Int {
         // Each table has its own seed. Without it, copying one into another would take quadratic time.
@@ -102,7 +104,9 @@ struct CommandScratch: ~Copyable {
         return .lent(UnsafeRawBufferPointer(copy))
     }
 
-    mutating func keep(_ bytes: HeldBytes) -> HeldBytes { if case .lent(let lent) = bytes { keep(lent) } else { bytes } }
+    mutating func keep(_ bytes: HeldBytes) -> HeldBytes {
+        if case .lent(let lent) = bytes { keep(lent) } else { bytes }
+    }
 }
 
 extension UnsafeRawBufferPointer {

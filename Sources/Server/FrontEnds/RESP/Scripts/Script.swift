@@ -97,6 +97,9 @@ struct ScriptCacheDraft: Sendable {
         return isFlushed ? nil : cache.script(of: digest)
     }
 
+    /// Spares a known text its SHA-1. Nil may also mean that only ``script(of:)`` finds it.
+    func script(withText text: [UInt8]) -> Script? { isFlushed ? nil : cache.script(withText: text) }
+
     mutating func insert(_ script: Script) { added[script.digest] = script }
 
     mutating func removeAll() { (isFlushed, added) = (true, [:]) }
@@ -111,16 +114,24 @@ struct ScriptCacheDraft: Sendable {
 final class ScriptCache: Sendable {
     /// The older half goes when the newer one is full.
     private struct Generations {
-        private var newer: [[UInt8]: Script] = [:]
-        private var older: [[UInt8]: Script] = [:]
+        /// By the hashes of their digests.
+        private var newer: [KeyDigest: Script] = [:]
+        private var older: [KeyDigest: Script] = [:]
+        /// The scripts of `newer`, by the hashes of their texts.
+        private var byText: [KeyDigest: Script] = [:]
         private var newerBytes: Int = 0
         private var olderBytes: Int = 0
 
         var byteCount: Int { newerBytes + olderBytes }
 
+        func script(withText text: [UInt8]) -> Script? {
+            byText[KeyDigest(text)].flatMap { $0.text == text ? $0 : nil }
+        }
+
         mutating func script(of digest: [UInt8], bytesMax: Int) -> Script? {
-            if let script = newer[digest] { return script }
-            guard let script = older.removeValue(forKey: digest) else { return nil }
+            let hash = KeyDigest(digest)
+            if let script = newer[hash] { return script.digest == digest ? script : nil }
+            guard older[hash]?.digest == digest, let script = older.removeValue(forKey: hash) else { return nil }
             olderBytes -= script.byteCount
             insert(script, bytesMax: bytesMax)
             return script
@@ -129,9 +140,11 @@ final class ScriptCache: Sendable {
         mutating func insert(_ script: Script, bytesMax: Int) {
             if newer.count >= ScriptLimits.cachedMax || newerBytes >= bytesMax {
                 Eviction.script.count(older.count)
-                (older, olderBytes, newer, newerBytes) = (newer, newerBytes, [:], 0)
+                (older, olderBytes, newer, byText, newerBytes) = (newer, newerBytes, [:], [:], 0)
             }
-            newerBytes += script.byteCount - (newer.updateValue(script, forKey: script.digest)?.byteCount ?? 0)
+            let former = newer.updateValue(script, forKey: KeyDigest(script.digest))
+            newerBytes += script.byteCount - (former?.byteCount ?? 0)
+            byText[KeyDigest(script.text)] = script
         }
     }
 
@@ -148,6 +161,8 @@ final class ScriptCache: Sendable {
     }
 
     func script(of digest: [UInt8]) -> Script? { change { $0.script(of: digest, bytesMax: generationBytesMax) } }
+
+    func script(withText text: [UInt8]) -> Script? { scripts.withLock { $0.script(withText: text) } }
 
     func insert(_ script: Script) { change { $0.insert(script, bytesMax: generationBytesMax) } }
 

@@ -144,6 +144,11 @@ final class ScriptRun {
     }
 
     private func run(_ transaction: KeyTransaction) -> KeyspaceAnswer.Outcome? {
+        onDraft { (draft) throws(KeyspaceError) in try draft.run(transaction) }
+    }
+
+    /// Nil if the attempt has ended.
+    private func onDraft(_ run: (KeyDraft) throws(KeyspaceError) -> KeyspaceAnswer.Outcome) -> KeyspaceAnswer.Outcome? {
         if draft == nil {
             draft =
                 stage == .inline
@@ -151,7 +156,7 @@ final class ScriptRun {
                 : store.draft(now: now) { [unowned self] in isOverdue }
         }
         do throws(KeyspaceError) {
-            if let outcome = try draft?.run(transaction) { return count(0) ? outcome : nil }
+            if let outcome = try draft.map(run) { return count(0) ? outcome : nil }
             end = stage == .inline ? .exceeded("the keys are not in memory") : .unprepared
         } catch {
             switch error {
@@ -194,9 +199,10 @@ final class ScriptRun {
             guard let known = scripts.script(of: digest) else { return RESPReply.noScript.bytes }
             (script, isKnown) = (known, true)
         case .text(let text):
-            let digest = Script.digest(of: text)
+            let cached = scripts.script(withText: text)
+            let digest = cached?.digest ?? Script.digest(of: text)
             do throws(Script.Malformed) {
-                let known = scripts.script(of: digest)
+                let known = cached ?? scripts.script(of: digest)
                 script = if let known { known } else { try Script(text, digest: digest) }
                 isKnown = known != nil
             } catch {
@@ -241,6 +247,12 @@ extension ScriptRun: ScriptHost {
             database = other
             return .ok
         }
+        // Borrowed steps need no plan, unless they may be refused.
+        if database == .zero, !caller.isChecked, mayWrite || !row.writes, let described = request.steps,
+            let reply = described.lend(from: command, { $0.isValid ? .some(perform($0, described.shape)) : nil })
+        {
+            return reply
+        }
         guard !row.isBarredFromScripts, let plan = plan(request, command) else {
             return .error("ERR This Valkey command is not allowed from script")
         }
@@ -261,6 +273,11 @@ extension ScriptRun: ScriptHost {
         if let refusal = store.refusal(of: .transaction(transaction)) { return RESPReply(refusal, by: plan.reply) }
         guard let outcome = run(transaction), let draft else { return nil }
         return RESPReply(KeyspaceAnswer(revision: 0, now: draft.now, outcome: outcome), by: plan.reply)
+    }
+
+    private func perform(_ steps: KeySteps, _ shape: RESPShape) -> RESPReply? {
+        let outcome = onDraft { (draft) throws(KeyspaceError) in try draft.run(steps) }
+        return outcome.map { RESPReply(KeyspaceAnswer(revision: 0, now: 0, outcome: $0), by: shape.reply) }
     }
 
     func permission(for command: RESPParser) -> RESPReply {

@@ -21,15 +21,15 @@ struct ScriptGroup {
 
     var caller: Caller { members[0].job.caller }
 
-    /// The hashes of the keys that it names. A transaction shares no draft, because others would seem to change its
+    /// The hashes of the keys that it names, in any database. A transaction shares no draft, because others would seem to change its
     /// watched keys.
-    fileprivate var keys: [Int] {
+    fileprivate var keys: [KeyDigest] {
         guard members.allSatisfy({ $0.job.comparisons.isEmpty }) else { return [] }
-        var keys: [Int] = []
+        var keys: [KeyDigest] = []
         for member in members {
             for script in member.job.scripts {
                 for key in script.call.arguments.prefix(min(script.call.keyCount, ScriptLimits.keysMax - keys.count)) {
-                    keys.append(key.hashValue &+ Int(script.call.database.rawValue))
+                    keys.append(KeyDigest(key))
                 }
             }
         }
@@ -44,8 +44,8 @@ final class ScriptScheduler {
     let metrics: OperationMetrics
     private let loop: any EventLoop
     /// Has an entry while a batch of that queue is under way: the batch, its keys, and the scripts that wait for it.
-    private var queues: [Int: (batch: ScriptBatch, keys: [Int], waiting: [ScriptGroup])] = [:]
-    private var queueOfKey: [Int: Int] = [:]
+    private var queues: [Int: (batch: ScriptBatch, keys: [KeyDigest], waiting: [ScriptGroup])] = [:]
+    private var queueOfKey: [KeyDigest: Int] = [:]
     private var newestQueue: Int = 0
     private var due: [ScriptBatch] = []
 
@@ -71,7 +71,7 @@ final class ScriptScheduler {
         start([group], on: keys, before: [])
     }
 
-    private func start(_ groups: [ScriptGroup], on keys: [Int], before waiting: [ScriptGroup]) {
+    private func start(_ groups: [ScriptGroup], on keys: [KeyDigest], before waiting: [ScriptGroup]) {
         newestQueue &+= 1
         for key in keys where queueOfKey[key] == nil { queueOfKey[key] = newestQueue }
         let batch = ScriptBatch(groups, queue: newestQueue, of: self)
