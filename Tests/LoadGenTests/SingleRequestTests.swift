@@ -3,18 +3,23 @@ import ArgumentParser
 import SuiteTraits
 import Testing
 
+@testable import LabComparison
 @testable import LabScenarios
 @testable import LoadCore
 @testable import LoadGenCommands
 
 @Suite(.shared) struct SingleRequestTests {
     @Test func eachPlaceholderOfACommandGetsItsOwnNumber() throws {
-        var sender = CommandSender(["SET", "a:__rand_int__", "__rand_int__"], keys: 12, clients: 0..<2, seed: 1)
+        let command = RequestTemplate(.text, PeerRequest.resp("SET", "a:__rand_int__", "__rand_int__").bytes)
+        var sender = TemplateSender([command], keys: 12, clients: 0..<2, seed: 1)
+        var scratch = [UInt8](repeating: 0, count: sender.scratchBytes)
         var pairs: Set<[Int?]> = []
         for _ in 0..<2000 {
             _ = sender.begin(1, due: 1)
-            // Unsafe: a command uses no scratch memory.
-            guard case .text(let bytes) = sender.request(1, in: .init(start: nil, count: 0)) else { continue }
+            // Unsafe: a text is copied out of the scratch memory.
+            guard case .text(let bytes) = scratch.withUnsafeMutableBytes({ sender.request(1, in: $0) }) else {
+                continue
+            }
             let text = String(decoding: bytes, as: UTF8.self)
             let digits = try #require(text.firstMatch(of: /a:(\d{12})/)).1
             let value = String(decoding: bytes.suffix(14).prefix(12), as: UTF8.self)
@@ -22,6 +27,41 @@ import Testing
             pairs.insert([Int(digits), Int(value)])
         }
         #expect(pairs.count == 144 && Set(pairs.joined()) == Set((0..<12).map(Optional.some)))
+    }
+
+    @Test func theRequestsOfAnOperationShareItsKeyAndNeedTheirValues() {
+        let key = Array("k:__rand_int__".utf8)
+        let requests = [
+            RequestTemplate(.put(valueBytes: 2), key + [7, 7]), RequestTemplate(.get, key, replyBytesMin: 2),
+        ]
+        var sender = TemplateSender(requests, keys: 2, choice: .oneInOrder, clients: 0..<1, seed: 1)
+        var (scratch, sent) = ([UInt8](repeating: 0, count: sender.scratchBytes), [String]())
+        func send() {
+            // Unsafe: the request does not leave the closure.
+            scratch.withUnsafeMutableBytes { scratch in
+                switch sender.request(0, in: scratch) {
+                case .put(let key, let value, _): sent.append(String(decoding: key, as: UTF8.self) + " \(Array(value))")
+                case .get(let key): sent.append(String(decoding: key, as: UTF8.self))
+                default: break
+                }
+            }
+        }
+        for number in 0..<2 {
+            #expect(!sender.isExhausted)
+            _ = sender.begin(0, due: 1)
+            send()
+            let afterPut = sender.complete(0, .stored())
+            send()
+            let afterGet = key.withUnsafeBytes { sender.complete(0, number == 0 ? .value($0) : .missing) }
+            #expect(afterPut == .continues && afterGet == (number == 0 ? .done : .mismatch))
+        }
+        #expect(sender.isExhausted)
+        #expect(sent == ["k:000000000000 [7, 7]", "k:000000000000", "k:000000000001 [7, 7]", "k:000000000001"])
+    }
+
+    @Test(arguments: KeyInterface.allCases) func bothSidesGetTheSameOperations(interface: KeyInterface) {
+        let names = [true, false].map { interface.load(onPeer: $0).operations.map(\.name) }
+        #expect(names[0] == names[1] && Set(names[0]).count == names[0].count && names[0].count >= 9)
     }
 
     @Test func nestedRepliesAreReadToADepthOfEight() {

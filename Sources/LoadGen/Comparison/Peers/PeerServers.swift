@@ -31,7 +31,8 @@ final class PeerServers {
         address = clients[0]
     }
 
-    private let clients: [SocketAddress]
+    /// Where each process takes clients.
+    let clients: [SocketAddress]
     private let peers: [SocketAddress]
 
     var processIDs: [pid_t] { processes.map(\.pid) }

@@ -17,6 +17,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
         discussion: """
             storage: the engine against RocksDB · io: the disk backends against fio · kv: Redis and etcd · \
             etcd: both over etcd's API · log: Redis Streams and NATS JetStream · all: these five · \
+            operations: every operation on keys through every interface, against Redis or etcd · \
             generator: LoadGen against redis-benchmark, wrk and h2load.
 
             The two sides of a pair run in random order. A ratio above 1 means that Strata is better. \
@@ -25,7 +26,7 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
         shouldDisplay: false)
 
     enum Suite: String, ExpressibleByArgument, CaseIterable {
-        case storage, io, kv, etcd, log, all, generator
+        case storage, io, kv, etcd, log, all, operations, generator
 
         init?(argument: String) { self.init(typed: argument) }
     }
@@ -36,7 +37,10 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     @OptionGroup package var options: BlockOptions
 
     @Option(
-        help: "Seconds of each measurement (default: 2, but 3 for log; with --quick 1, but 0.5 for io and etcd).",
+        help: """
+            Seconds of each measurement (default: 2, but 3 for log and 0.5 for operations; with --quick 1, but 0.5 for \
+            io and etcd, and 0.2 for operations).
+            """,
         transform: TypedOption.seconds)
     package var seconds: Double?
 
@@ -82,6 +86,9 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
 
     /// The length of each window over etcd's API.
     var etcdSeconds: Double { seconds ?? (options.quick ? 0.5 : 2) }
+
+    /// The length of each window in the table of operations.
+    var operationSeconds: Double { seconds ?? (options.quick ? 0.2 : 0.5) }
 
     var storageSize: StorageGroup.Size {
         StorageGroup.Size(

@@ -72,6 +72,14 @@ enum PeersStage {
                     note: EtcdPair.note)
             }
         }
+        let operations: () -> [Pair] = {
+            OperationPair.all(seconds: command.operationSeconds).map { pair in
+                let peer: PeerProgram = pair.interface == .resp ? .redis : .etcd
+                return Pair(
+                    program: peer, measurement: pair.measurement(program: paths[peer] ?? "", server: server),
+                    note: OperationPair.note)
+            }
+        }
         let storage = {
             StorageGroup.all.map { group in
                 Pair(
@@ -103,6 +111,7 @@ enum PeersStage {
         case .kv: keys()
         case .etcd: etcd()
         case .log: logs()
+        case .operations: operations()
         case .all: keys() + etcd() + logs() + storage() + disks()
         }
     }

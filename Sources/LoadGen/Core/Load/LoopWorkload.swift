@@ -9,6 +9,8 @@ package enum Request {
     case scan(key: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer, limit: Int)
     /// Keys of `keyBytes` each, back to back and in ascending order.
     case delete(keys: UnsafeRawBufferPointer, keyBytes: Int)
+    /// Adds 1 to the number that a key holds.
+    case increment(key: UnsafeRawBufferPointer)
     /// One record, to the route's stream.
     case append(record: UnsafeRawBufferPointer)
     /// An encoded record batch, to one of the wire's partitions.

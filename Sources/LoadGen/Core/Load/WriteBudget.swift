@@ -55,6 +55,7 @@ package final class WriteBudget: Sendable {
     func charge(_ request: Request) -> Int {
         switch request {
         case .put(let key, let value, _): charge(bytes: key.count + value.count)
+        case .increment(let key): charge(bytes: key.count)
         case .append(let record): charge(bytes: record.count)
         case .produce(_, _, let bytes), .call(_, let bytes), .text(let bytes): charge(bytes: bytes.count)
         // A task charges its own writes.

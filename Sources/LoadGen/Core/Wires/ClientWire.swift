@@ -82,6 +82,11 @@ final class ClientWire: Wire {
                 _ = try await strata.delete(key)
                 return .stored
             }
+        case .increment(let bytes):
+            perform = { [key = Array(bytes)] strata throws(ClientError) in
+                _ = try await strata.increment(key)
+                return .stored
+            }
         default: throw LoadGenError.usage("this operation needs the servers' RESP listener")
         }
         nextTicket += 1

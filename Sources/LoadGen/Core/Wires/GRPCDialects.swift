@@ -8,7 +8,7 @@ import SwiftProtobuf
 /// Unary calls of Strata's `KeyValue` service or of etcd's v3 API.
 package final class GRPCDialect: Dialect {
     private enum Expectation {
-        case write, value, values
+        case write, value, values, message
     }
 
     /// A part of etcd's error for a full quota. etcd may apply a write and then answer with this error.
@@ -48,6 +48,8 @@ package final class GRPCDialect: Dialect {
             let first = UnsafeRawBufferPointer(rebasing: keys.prefix(keyBytes))
             let end = Array(keys.suffix(keyBytes)) + [0]
             return ("/etcdserverpb.KV/DeleteRange", end.withUnsafeBytes { message(first, $0).bytes })
+        case .increment(let key) where !isEtcd: return ("/strata.v1.KeyValue/Increment", message(key).bytes)
+        case .call(let path, let message): return (path, message)
         default: return nil
         }
     }
@@ -59,6 +61,7 @@ package final class GRPCDialect: Dialect {
         switch request {
         case .get: calls[stream] = (client, .value)
         case .scan: calls[stream] = (client, .values)
+        case .call: calls[stream] = (client, .message)
         default: calls[stream] = (client, .write)
         }
     }
@@ -87,6 +90,7 @@ package final class GRPCDialect: Dialect {
             // INVALID_ARGUMENT, PERMISSION_DENIED, FAILED_PRECONDITION, UNIMPLEMENTED, UNAUTHENTICATED.
             return ["3", "7", "9", "12", "16"].contains(status) ? .refused(reason) : .unknown(reason)
         case (.message, .write): return .stored()
+        case (.message(let bytes), .message): return .value(bytes)
         case (.message(let bytes), .values): return .values(try EtcdPage(bytes).records.map(\.value))
         case (.message(let bytes), .value):
             if isEtcd { return try EtcdPage(bytes).records.first.map { .value($0.value) } ?? .missing }

@@ -70,7 +70,7 @@ final class RESPDialect: Dialect {
         case .text(let bytes):
             connection.write(bytes)
             requests.add(client, .anything)
-        case .scan, .produce, .call, .step: throw unsupported(by: "RESP")
+        case .scan, .increment, .produce, .call, .step: throw unsupported(by: "RESP")
         }
     }
 
@@ -149,6 +149,9 @@ final class HTTPDialect: Dialect {
         case .delete(let key, let keyBytes) where key.count == keyBytes:
             (path, json) = (isEtcd ? "/v3/kv/deleterange" : "/delete", "{\(field("key", key))}")
             requests.add(client, .write)
+        case .text(let bytes):
+            requests.add(client, .anything)
+            return connection.write(bytes)
         default: throw unsupported(by: "HTTP")
         }
         connection.write(PeerRequest.post(path, json: json, authorization: authorization).bytes)
@@ -158,6 +161,7 @@ final class HTTPDialect: Dialect {
         try requests.receive(bytes) { reply, response, client, expects in
             switch response.end(of: " ").flatMap({ response.number(at: $0) }) ?? 0 {
             case 200 where expects == .write: answer(client, .stored())
+            case 200 where expects == .anything: answer(client, .value(reply.payload))
             case 200:
                 guard let value = value(in: reply.payload) else { return answer(client, .missing) }
                 value.withUnsafeBytes { answer(client, .value($0)) }

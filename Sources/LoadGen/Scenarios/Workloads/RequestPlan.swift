@@ -11,8 +11,7 @@ enum RequestPlan: Hashable, Sendable {
     /// - Parameter keys: the number of values that the placeholder takes.
     case command(words: [String], keys: Int)
 
-    /// As in redis-benchmark, it stands for a number of twelve digits.
-    static let placeholder: String = "__rand_int__"
+    static let placeholder: String = RequestTemplate.placeholder
 
     /// Commands that change a key. Scripts and others may do so too.
     private static let writingCommands: Set<String> = [

@@ -1,5 +1,4 @@
 // Measures the workloads `append` and `command`.
-import Base
 import LabCluster
 import LabKit
 import LoadCore
@@ -16,9 +15,10 @@ extension Suite {
             let route = try leaderPlan(plan.writeSeconds, by: .resp).route
             guard route.language == .resp else { throw .cluster("command needs RESP; start the servers with --resp") }
             if target.cluster == nil { progress.say("what --command writes stays on the servers") }
+            let command = RequestTemplate(.text, PeerRequest.resp(words: words).bytes)
             // The other words may be secret, or long.
             try send(by: route, of: workload, title: String(words[0].prefix(40)), operationBytes: 0) { clients in
-                CommandSender(words, keys: keys, clients: clients, seed: plan.seed)
+                TemplateSender([command], keys: keys, clients: clients, seed: plan.seed)
             }
         }
     }
@@ -61,48 +61,4 @@ extension Suite {
         meter.add(row, result)
         if !Interruption.isRequested { record.checkThresholds(workload.thresholds, of: [row]) }
     }
-}
-
-/// Sends one command again and again, each time with a new random number in place of each placeholder.
-struct CommandSender: LoopWorkload, Sendable {
-    private let template: [UInt8]
-    /// Where the placeholders begin in `template`.
-    private let places: [Int]
-    private let keys: Int
-    private var random: SeededRandom
-    /// The numbers of each client's current command, one for each of `places`.
-    private var numbers: [Int]
-
-    private static let placeholder: [UInt8] = Array(RequestPlan.placeholder.utf8)
-
-    init(_ words: [String], keys: Int, clients: Range<Int>, seed: UInt64) {
-        template = PeerRequest.resp(words: words).bytes
-        places = template.ranges(of: Self.placeholder).map(\.lowerBound)
-        self.keys = keys
-        random = SeededRandom(seed: seed, stream: UInt64(clients.lowerBound))
-        numbers = Array(repeating: 0, count: clients.count * places.count)
-    }
-
-    var scratchBytes: Int { 1 }
-
-    mutating func begin(_ client: Int, due: UInt64) -> Int {
-        for slot in places.indices { numbers[client * places.count + slot] = random.below(keys) }
-        return 0
-    }
-
-    func request(_ client: Int, in scratch: UnsafeMutableRawBufferPointer) -> Request {
-        var bytes = template
-        for (slot, place) in places.enumerated() {
-            var rest = numbers[client * places.count + slot]
-            for index in (place..<place + Self.placeholder.count).reversed() {
-                bytes[index] = UInt8(ascii: "0") + UInt8(rest % 10)
-                rest /= 10
-            }
-        }
-        return .text(bytes)
-    }
-
-    func complete(_ client: Int, _ reply: Reply) -> Completion { .done }
-
-    func abandon(_ client: Int, mayBeApplied: Bool) {}
 }
