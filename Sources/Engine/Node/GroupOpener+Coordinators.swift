@@ -33,7 +33,7 @@ extension GroupOpener {
         let memtableBytes = min(max(memory.totalBytes / 1024, Self.memtableBytesMin), Self.memtableBytes)
         stores.lsm.memtableBytes = min(stores.lsm.memtableBytes, memtableBytes, share)
         stores.lsm.memoryBudgetBytes = 4 * memtableBytes
-        stores.lsm.memtableHashIndex = false
+        (stores.lsm.memtableHashIndex, stores.lsm.preparesMemory) = (false, false)
         // Coordinators always use the LSM engine, whichever engine the key-value group uses.
         let place = StorePlace(
             folder: "\(options.directory)/\(partition.title)", engine: .lsm, options: stores,

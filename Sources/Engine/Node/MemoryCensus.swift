@@ -27,7 +27,7 @@ package final class MemoryCensus: Sendable {
         counted = Mutex((MemoryGrant(for: .store, in: memory), MemoryGrant(for: .partitions, in: memory)))
     }
 
-    /// Counts again. Returns the bytes of the stores' entries that are only in memory.
+    /// Counts again. Returns the memory of the stores' memtables, filled or prepared.
     @discardableResult
     package func take() -> Int {
         let all = coordinators.storeMemories + (store.map { [$0.memory] } ?? [])
@@ -37,6 +37,6 @@ package final class MemoryCensus: Sendable {
             counted.stores.resize(to: storeBytes)
             counted.groups.resize(to: groupBytes)
         }
-        return all.reduce(0) { $0 + $1.unwrittenBytes }
+        return all.reduce(0) { $0 + $1.unwrittenBytes + $1.preparedBytes }
     }
 }

@@ -16,7 +16,9 @@ public struct StoreMemory: Sendable, Hashable {
     public var bufferBytes = 0
     /// About the disk space that applied entries will take when they are written out.
     package var unwrittenBytes: Int = 0
+    /// Memory of memtables that is ready for the next entries.
+    package var preparedBytes: Int = 0
 
-    /// The sum of table, cache, pinned and buffer bytes.
-    public var usedBytes: Int { tableBytes + cacheBytes + pinnedBytes + bufferBytes }
+    /// All memory that the store holds.
+    public var usedBytes: Int { tableBytes + preparedBytes + cacheBytes + pinnedBytes + bufferBytes }
 }

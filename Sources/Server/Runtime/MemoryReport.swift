@@ -14,7 +14,7 @@ package struct MemoryReport: Sendable {
     /// Negative if the uses have counted too much.
     package var uncountedBytes: Int { uses.reduce(allocatedBytes) { $0 - $1.bytes } }
 
-    /// - Parameter memtableBytes: the filled part of the memtables. An arena reserves more, which takes no memory.
+    /// - Parameter memtableBytes: the touched part of the memtables. An arena reserves more, which takes no memory.
     package init(of budget: MemoryBudget, memtableBytes: Int = 0) {
         totalBytes = budget.totalBytes
         uses = MemoryBudget.Use.counted.map { ($0, budget.usedBytes(of: $0)) }

@@ -78,7 +78,7 @@ extension NodeMetrics {
         text.family("strata_store_memory_bytes", .gauge, "The key-value store's memory, by use.")
         for (use, bytes) in [
             ("table", store.tableBytes), ("cache", store.cacheBytes), ("pinned", store.pinnedBytes),
-            ("buffer", store.bufferBytes),
+            ("buffer", store.bufferBytes + store.preparedBytes),
         ] {
             text.sample("strata_store_memory_bytes", [("use", use)], Double(bytes))
         }

@@ -69,7 +69,11 @@ final class Flusher: Sendable {
         let hasDeletes = !deletes.isEmpty
         var merge = RunMerge(memtables: memtables, tables: [], keepsBlocks: false)
         try merge.seekToFirst()
+        var passed = 0
         while merge.isValid {
+            passed &+= 1
+            // The writer goes on meanwhile.
+            if passed.isMultiple(of: 256) { tree.touchAhead() }
             let (key, trailer, written) = (merge.key, merge.trailer, builder.bytesWritten)
             tree.throttle.noteFlush(writtenBytes: Int(written))
             let isCovered = hasDeletes && deletes.cover(key, sequence: trailer >> 8)

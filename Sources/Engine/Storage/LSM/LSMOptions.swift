@@ -52,6 +52,8 @@ public struct LSMOptions: Sendable, Hashable {
     package var spaceObserver: DiskSpaceObserver?
     /// The bytes of the next memtable that writers may fill during a flush, on top of the usual allowance.
     package var overlapBytes: Int = 0
+    /// Whether memtables reuse each other's memory, and maintenance touches it ahead of the writer.
+    package var preparesMemory: Bool = false
 
     /// The smallest allowed `memtableBytes`.
     public static let memtableBytesMin = 16 << 10
@@ -65,6 +67,7 @@ public struct LSMOptions: Sendable, Hashable {
     /// them by up to an eighth.
     package mutating func yieldToTheLog() {
         tableSyncBytes = 2 << 20
+        preparesMemory = true
         memtableBytes -= Int(seed % UInt64(memtableBytes / 8 + 1))
     }
 

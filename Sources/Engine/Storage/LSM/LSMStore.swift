@@ -94,6 +94,7 @@ public final class LSMStore: KeyValueStore {
     /// Flushes one sealed memtable; returns false if there is none. A compaction may run beside it.
     public func performFlush() throws(StorageError) -> Bool {
         tree.reclaim()
+        tree.touchAhead()
         guard tree.throttle.isFlushDue else { return false }
         if let failure = tree.failure { throw failure }
         if flushRetry.withLock({ $0.waits() }) { return false }
@@ -142,6 +143,7 @@ public final class LSMStore: KeyValueStore {
     /// level below is then rewritten half as often.
     public func performCompaction() throws(StorageError) -> Bool {
         tree.reclaim()
+        tree.releaseSpareIfIdle()
         return try compactor.withLock { (compactor) throws(StorageError) in try compactor.step(defersLevel0: true) }
     }
 

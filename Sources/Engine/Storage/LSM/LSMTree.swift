@@ -12,6 +12,7 @@ final class LSMTree: Sendable {
     let throttle: WriteThrottle
     let snapshots: SnapshotRegistry = SnapshotRegistry()
     private let pages: PageSource
+    private let supply: MemTableSupply?
     private let writer: Mutex<Writer>
     private let gaps: KeyGaps = KeyGaps()
     private let superVersions: SuperVersions
@@ -34,8 +35,11 @@ final class LSMTree: Sendable {
     init(_ version: Version, state: ManifestState, options: LSMOptions, pages: PageSource, cache: BlockCache)
         throws(StorageError)
     {
+        let supply = MemTableSupply(options, pages: pages)
         let active = try MemTable(
-            capacity: options.memtableBytes, source: pages, seed: options.seed, hasIndex: options.memtableHashIndex)
+            capacity: options.memtableBytes, source: pages, seed: options.seed, hasIndex: options.memtableHashIndex,
+            spare: supply?.spare)
+        self.supply = supply
         self.options = options
         self.pages = pages
         self.cache = cache
@@ -75,13 +79,15 @@ final class LSMTree: Sendable {
 
     var memory: StoreMemory {
         let view = current
+        let prepared = view.sealed.reduce(view.active.preparedBytes) { $0 + $1.table.preparedBytes }
         let sealed = view.sealed.reduce(0) { $0 + $1.table.list.usedBytes + $1.table.indexBytes }
         // The active memtable's index may be growing, so its size is estimated.
         let active = view.active.list.usedBytes + memtableIndexBytes.load(ordering: .relaxed)
         return StoreMemory(
             budgetBytes: options.memoryBudgetBytes, tableBytes: sealed + active, cacheBytes: cache.usedBytes,
             cacheCapacityBytes: cache.capacityBytes, pinnedBytes: view.version.pinnedBytes,
-            unwrittenBytes: view.sealed.reduce(view.active.list.usedBytes) { $0 + $1.table.list.usedBytes })
+            unwrittenBytes: view.sealed.reduce(view.active.list.usedBytes) { $0 + $1.table.list.usedBytes },
+            preparedBytes: prepared + (supply?.spare.residentBytes ?? 0))
     }
 
     // MARK: Writing
@@ -162,7 +168,7 @@ final class LSMTree: Sendable {
         let capacity = max(options.memtableBytes, needed + SkipList.overheadBytes)
         let fresh = try MemTable(
             capacity: capacity, source: pages, seed: options.seed &+ writer.memtables &* 0x9e37_79b9_7f4a_7c15,
-            hasIndex: options.memtableHashIndex)
+            hasIndex: options.memtableHashIndex, spare: supply?.spare)
         let sealed = SealedMemTable(
             table: writer.active, end: FlushPoint(applied: writer.applied, sequence: writer.sequence))
         replaceSuperVersion { view in
@@ -198,6 +204,15 @@ final class LSMTree: Sendable {
             $0.flushed = position
         }
     }
+
+    /// See ``MemTableSupply``. Only maintenance calls these two.
+    func touchAhead() {
+        guard let supply else { return }
+        let view = current
+        supply.touchAhead(of: view.active, isFlushing: !view.sealed.isEmpty)
+    }
+
+    func releaseSpareIfIdle() { supply?.releaseIfIdle(at: lastSequence) }
 
     /// Frees the memtables and closes the tables that no reader uses any more.
     func reclaim() { superVersions.reclaim() }

@@ -10,9 +10,11 @@ final class MemTable: Sendable {
     private let walks: SkipListWalks = SkipListWalks()
 
     /// - Parameter hasIndex: see ``LSMOptions/memtableHashIndex``.
-    init(capacity: Int, source: PageSource, seed: UInt64, hasIndex: Bool = false) throws(StorageError) {
+    init(
+        capacity: Int, source: PageSource, seed: UInt64, hasIndex: Bool = false, spare: SpareRegion? = nil
+    ) throws(StorageError) {
         do throws(MemoryError) {
-            list = try SkipList(capacity: capacity, source: source.serving(.memtable), seed: seed)
+            list = try SkipList(capacity: capacity, source: source.serving(.memtable), seed: seed, spare: spare)
             index = try MemTableIndex(
                 memtableBytes: hasIndex ? capacity : nil, source: source.serving(.memtableIndex))
         } catch {
@@ -128,6 +130,9 @@ final class MemTable: Sendable {
         if index.isOn { index.insert(key, hash: hash, node: node, in: list) }
         return true
     }
+
+    /// The memory that is ready for its next entries.
+    var preparedBytes: Int { max(0, list.arena.residentBytes - list.usedBytes) }
 
     /// Bytes of the hash index. Read it only after the memtable is sealed.
     var indexBytes: Int { index.memoryBytes }

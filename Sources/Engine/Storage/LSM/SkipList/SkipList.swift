@@ -45,8 +45,13 @@ public struct SkipList: ~Copyable, @unchecked Sendable {
     ///   - source: the arena allocator reserves the capacity at once. The others allocate each entry by itself.
     ///   - seed: seeds the node heights; the same seed and inserts give the same list.
     public init(capacity: Int, source: PageSource, seed: UInt64) throws(MemoryError) {
+        try self.init(capacity: capacity, source: source, seed: seed, spare: nil)
+    }
+
+    init(capacity: Int, source: PageSource, seed: UInt64, spare: SpareRegion?) throws(MemoryError) {
         let capacity = Swift.max(capacity, Self.overheadBytes)
-        let arena = try Arena(capacity: source.kind == .arena ? capacity : Self.overheadBytes, source: source)
+        let arenaBytes = source.kind == .arena ? capacity : Self.overheadBytes
+        let arena = try Arena(capacity: arenaBytes, source: source, spare: spare)
         let stateOffset = arena.allocate(bytes: StateField.bytes)
         precondition(stateOffset != 0, "a skip list's arena holds its state")
         let heap = try EntryHeap(capacity: capacity - arena.usedBytes, source: source)
