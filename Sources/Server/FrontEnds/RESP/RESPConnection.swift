@@ -11,7 +11,6 @@ import FrontEndKit
 import KeyValue
 import NIOCore
 
-/// The channel handler of one connection.
 final class RESPConnection: StreamHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
@@ -238,8 +237,7 @@ extension RESPConnection {
         // Borrowed keys belong to database 0.
         if database != .zero, let plan = request.asPlan(parser, in: database) { return run(plan) }
         switch request {
-        case .reply(let answer), .refusal(let answer):
-            reply(answer)
+        case .reply(let answer), .refusal(let answer): reply(answer)
         case .plan(let plan): return run(plan)
         case .script(let call): return run(RESPPlan(call, in: database))
         case .scriptControl(let control):
@@ -247,8 +245,7 @@ extension RESPConnection {
         case .between(let make): return run(make(database))
         case .scan(let scan): return runOrQueue(scan.plan(scripts.cursors).inside(database), parser)
         case .info(let sections):
-            let port = flow.context?.channel.localAddress?.port ?? 0
-            let census = requests.store?.census
+            let (port, census) = (flow.context?.channel.localAddress?.port ?? 0, requests.store?.census)
             let plan = information.plan(sections: sections, port: port, census: census, for: access.caller)
             return runOrQueue(plan, parser, replyBytes: RESPLimits.reportBytes)
         case .transaction(let control):
@@ -285,7 +282,7 @@ extension RESPConnection {
             return run(read.plan(parser))
         case .put(let put):
             guard enter(.writing) else { return false }
-            parser.withPut(put) { requests.submit($0, track(operations.keys.put, bytes: $0.byteCount)) }
+            parser.withPut(put) { submit($0, bytes: $0.byteCount) }
         case .steps(let steps): return enter(.writing) && steps.lend(from: parser) { submit($0, steps.shape) }
         case .change(let change):
             guard enter(.writing) else { return false }
@@ -293,6 +290,10 @@ extension RESPConnection {
             requests.submit(change, keyRequest(tag, operations.keys.of(change), bytes: change.byteCount))
         }
         return true
+    }
+
+    private func submit(_ put: BorrowedPut, bytes: Int) {
+        requests.submit(put, keyRequest(answers.expect(bytes: bytes), operations.keys.put, bytes: bytes))
     }
 
     /// Returns false if the steps have to wait for the requests in flight.
@@ -366,9 +367,7 @@ extension RESPConnection {
             return true
         }
         phase = .scripting
-        let job = ScriptJob(
-            comparisons: plan.comparisons, steps: plan.steps, scripts: plan.scripts, caller: access.caller,
-            version: answers.version)
+        let job = ScriptJob(plan, by: access.caller, version: answers.version)
         let bytes = plan.scripts.reduce(plan.needsStore ? plan.request.byteCount : 0) { $0 + $1.call.byteCount }
         let tag = answers.expect(plan, bytes: bytes, isWriteWithValues: true, traits: .writes)
         unsentScripts.append(ScriptGroup.Member(job: job, tag: tag, receivedBytes: bytes))
@@ -421,11 +420,6 @@ extension RESPConnection {
         guard answers.inFlight == 0 || phase == wanted else { return false }
         phase = wanted
         return true
-    }
-
-    /// Reserves the place of the store's answer.
-    private func track(_ operation: OperationMetrics, bytes: Int) -> KeyTicket {
-        keyRequest(answers.expect(bytes: bytes), operation, bytes: bytes)
     }
 
     private func keyRequest(_ tag: UInt64, _ operation: OperationMetrics, bytes: Int) -> KeyTicket {

@@ -13,6 +13,11 @@ struct ScriptJob: Sendable {
     let caller: Caller
     /// The version of RESP that the connection speaks.
     let version: Int
+
+    init(_ plan: RESPPlan, by caller: Caller, version: Int) {
+        (comparisons, steps, scripts) = (plan.comparisons, plan.steps, plan.scripts)
+        (self.caller, self.version) = (caller, version)
+    }
 }
 
 /// The result of an attempt.
