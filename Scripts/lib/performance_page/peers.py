@@ -31,6 +31,9 @@ LIBRARIES: str = "none: no server"
 KINDS: tuple[Kind, ...] = (
     Kind(r"kv Redis by RESP, (\w+ nodes?), fsync: ", r"{peer}: keys, \1", "RESP on both",
          f"{KEYS} Both sync each write before they answer."),
+    Kind(r"RESP, one node: ", "{peer}: every command, one node", "RESP on both",
+         "64 clients send one command on random keys, with values of 256 B unless the row says otherwise. Both sync "
+         "each write before they answer."),
     Kind(r"etcd API calls: ", "etcd: calls", ETCD, "64 clients call three nodes, with values of 256 B.",
          "64 clients"),
     Kind(r"etcd API watch: ", "etcd: watches", ETCD,

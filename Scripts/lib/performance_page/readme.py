@@ -1,4 +1,4 @@
-"""The README's figures, and its few sentences on backends, allocators and peers. It must never leave out a loss."""
+"""The README's figures, and its few sentences on backends, allocators and peers. It must never hide a loss."""
 import re
 
 from . import comparisons, headline, peers, sources
@@ -24,6 +24,8 @@ SUBJECTS: dict[str, str] = {
     "RocksDB": "**RocksDB**, against Strata's storage engine alone"}
 # More wins against one peer become a range.
 NAMED_WINS_MAX: int = 2
+# Of more losses of one kind, the README gives the number and the largest.
+NAMED_LOSSES_MAX: int = 3
 # LoadGen's names of operations, and the README's.
 OPERATIONS: dict[str, str] = {
     "put": "writes", "get": "reads", "append": "appends on many connections",
@@ -52,21 +54,30 @@ def wins(pairs: list[peers.Pair]) -> list[str]:
     rates: list[tuple[str, Document]] = [
         (load_name(name, pair), row) for pair in pairs for name, row in pair.rows.items() if row["quantity"] == "ops/s"]
     won: list[tuple[str, Document]] = [(load, row) for load, row in rates if row["verdict"] == "better"]
-    sentences: list[str] = []
     if len(won) > NAMED_WINS_MAX:
-        ratios: list[float] = [row["ratio"] for _, row in won]
-        share: str = "all" if len(won) == len(rates) else f"{len(won)} of"
-        sentences.append(f"It is {min(ratios):.1f} to {max(ratios):.1f} times as fast in {share} {len(rates)} loads.")
-    elif won:
+        ratios: list[float] = [row["ratio"] for _, row in rates]
+        span: str = f"It is {min(ratios):.1f} to {max(ratios):.1f} times as fast in"
+        return [f"{span} all {len(rates)} loads." if len(won) == len(rates)
+                else f"{span} {len(rates)} loads, and clearly faster in {len(won)} of them."]
+    sentences: list[str] = []
+    if won:
         sentences.append(f"It is faster for {listed([f'{load} ({amount(row)})' for load, row in won])}.")
     if even := [load for load, row in rates if not comparisons.differs(row)]:
         sentences.append(f"There is no clear difference for {listed(even)}.")
     return sentences
 
 
+def named(lost: list[tuple[str, Document]]) -> str:
+    """The loads with their amounts; of many, only the one that differs most."""
+    if len(lost) <= NAMED_LOSSES_MAX:
+        return listed([f"{load} ({amount(row)})" for load, row in lost])
+    load, row = min(lost, key=lambda each: each[1]["ratio"])
+    return f"{len(lost)} loads, most for {load} ({amount(row)})"
+
+
 def losses(pairs: list[peers.Pair]) -> list[str]:
-    """A sentence for each kind of loss, with every row of that kind."""
-    found: dict[str, list[str]] = {}
+    """A sentence for each kind of loss."""
+    found: dict[str, list[tuple[str, Document]]] = {}
     for pair in pairs:
         for name, row in pair.rows.items():
             if row["verdict"] != "worse":
@@ -74,8 +85,8 @@ def losses(pairs: list[peers.Pair]) -> list[str]:
             match, sentence = next((match, text) for pattern, text in LOSSES if (match := re.fullmatch(pattern, name)))
             parts: dict[str, str] = match.groupdict()
             found.setdefault(sentence.replace("{what}", parts.get("what", "")), []).append(
-                f"{load_name(parts.get('operation', ''), pair)} ({amount(row)})")
-    return [sentence.format(listed(loads)) for sentence, loads in found.items()]
+                (load_name(parts.get("operation", ""), pair), row))
+    return [sentence.format(named(lost)) for sentence, lost in found.items()]
 
 
 def comparison(published: Published) -> list[str]:
