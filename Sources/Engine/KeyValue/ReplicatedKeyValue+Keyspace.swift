@@ -295,8 +295,8 @@ extension ReplicatedKeyValue {
 
 /// The rows that a store has in memory, each as it is when it is read. Any other read throws.
 private struct RowsInMemory: RowSource {
-    /// A larger row is not copied on the caller's thread.
-    private static let rowBytesMax: Int = 16 * 1024
+    /// A larger row is not copied on the caller's thread. Copying this much costs less than waking a reader.
+    private static let rowBytesMax: Int = 64 * 1024
     private static let needsReader: KeyspaceError = .storage(.damagedRow("a row that is not in memory"))
 
     let store: any StorageEngine
