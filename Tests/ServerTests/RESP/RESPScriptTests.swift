@@ -186,6 +186,66 @@ extension SteppedRedis {
         #expect(redis.node.lastIndex < before + 10)
     }
 
+    /// A node that has run `addOne` once, and has received it again from one client for each key.
+    private func redis(adding keys: [String], beside other: String? = nil) throws -> SteppedRedis {
+        let redis = try SteppedRedis()
+        #expect(try redis.eval(Self.addOne, keys: ["first"]) == ":1")
+        if let other { try redis.send(SteppedRedis.encode(["EVAL", other, "1", "other"]), on: keys.count) }
+        for (client, key) in keys.enumerated() {
+            try redis.send(SteppedRedis.encode(["EVAL", Self.addOne, "1", key]), on: client)
+        }
+        return redis
+    }
+
+    /// A thread that is held up for a millisecond splits the batch, so there are several tries.
+    @Test func scriptsThatArriveTogetherShareARevision() throws {
+        let isShared = try (1...20).contains { _ in
+            let redis = try redis(adding: ["a", "b", "c", "a"])
+            let answers = try (0..<4).map { SteppedRedis.brief(try redis.receive(on: $0)) }
+            #expect(answers == [":1", ":1", ":1", ":2"])
+            let read = KeyTransaction(then: [.range(RangeQuery(.span(from: Array("a".utf8), to: Array("d".utf8))))])
+            guard case .transaction(_, let results) = try redis.node.perform(.transaction(read)).outcome,
+                case .range(let page) = results[0]
+            else { return false }
+            return page.records.count == 3 && Set(page.records.map(\.modRevision)).count == 1
+        }
+        #expect(isShared)
+    }
+
+    @Test(arguments: [
+        "for i = 1, 3e6 do end return redis.call('INCR', KEYS[1])", "redis.call('INCR', KEYS[1]) error('late')",
+        "return redis.call('SET', KEYS[1], #string.rep('x', 1e6) / 1e6)",
+    ])
+    func scriptsOnOtherKeysRunOnceBesideOneInTrouble(other: String) throws {
+        let redis = try redis(adding: ["a", "b"], beside: other)
+        #expect(try (0..<2).map { SteppedRedis.brief(try redis.receive(on: $0)) } == [":1", ":1"])
+        _ = try redis.receive(on: 2)
+        #expect(try redis.ask("MGET a b other") == "*3 1 1 1")
+    }
+
+    @Test func aConflictRepeatsNoScriptsWriteAndStarvesNone() throws {
+        let redis = try redis(adding: ["hot", "b", "hot", "c"])
+        var sent = 0
+        let answers = try (0..<4).map { client in
+            try redis.receive(on: client) {
+                sent += 1
+                redis.node.keys.write(.increment(key: Array("hot".utf8), by: 1), session: nil) { _ in }
+            }
+        }
+        redis.node.run(milliseconds: 10)
+        #expect(answers.allSatisfy { $0.hasPrefix(":") } && sent < 200)
+        #expect(try redis.ask("MGET hot b c") == "*3 \(sent + 2) 1 1")
+    }
+
+    @Test func scriptsWhoseSharedOutcomeIsUnknownAreNotRepeated() throws {
+        let redis = try redis(adding: ["a", "b"])
+        redis.store.loseAnswers(true, true)
+        #expect(try redis.receive(on: 0).hasPrefix("-UNKNOWN "))
+        #expect(try redis.receive(on: 1).hasPrefix("-UNKNOWN "))
+        redis.store.loseAnswers()
+        #expect(try redis.ask("MGET a b", on: 2) == "*2 1 1")
+    }
+
     /// The other writer is ahead of the script at every step.
     @Test func aScriptWinsAgainstAWriterThatNeverRests() throws {
         let redis = try SteppedRedis()

@@ -3,6 +3,7 @@
 //   an attempt that writes       proposes its effects; after a conflict it is repeated, later with a reservation
 //   an attempt that only reads   is the answer, if a read was confirmed before it
 //   an attempt over its limits   is repeated at the next stage, or with fewer scripts at a time
+//   a mixed batch                is split instead of repeated
 import Base
 import Cluster
 import FrontEndKit
@@ -20,6 +21,8 @@ final class ScriptBatch {
     private var queue: Int?
     /// How many more scripts may join. None may once it has begun.
     private var scriptsLeft: Int
+    /// Some of its scripts may have no key in common.
+    private(set) var isMixed: Bool
     /// Only the first script is attempted, because several together exceeded the stage's limits.
     private var isOneByOne: Bool = false
     /// The local store has every write that was answered before these scripts arrived.
@@ -37,16 +40,17 @@ final class ScriptBatch {
     private var asked: ((KeyAnswer) -> Void)?
     private var answer: KeyAnswer?
 
-    init(_ groups: [ScriptGroup], queue: Int?, of scheduler: ScriptScheduler) {
-        (self.groups, self.queue, self.scheduler) = (groups, queue, scheduler)
+    init(_ groups: [ScriptGroup], queue: Int?, isMixed: Bool = false, of scheduler: ScriptScheduler) {
+        (self.groups, self.queue, self.isMixed, self.scheduler) = (groups, queue, isMixed, scheduler)
         scriptsLeft = groups.reduce(ScriptLimits.batchMax) { $0 - $1.members.count }
     }
 
     /// Takes scripts that arrive before it begins, so that they share its write. Returns false if they have to wait.
-    func take(_ group: ScriptGroup) -> Bool {
+    func take(_ group: ScriptGroup, mixing: Bool = false) -> Bool {
         guard scriptsLeft > 0, group.caller.user == groups[0].caller.user else { return false }
         scriptsLeft -= group.members.count
         groups.append(group)
+        if mixing { isMixed = true }
         return true
     }
 
@@ -89,9 +93,10 @@ final class ScriptBatch {
 
     private func proceed(after attempt: ScriptAttempt) {
         switch attempt {
-        case .failed(let error): finish(all: .failed(error))
+        case .failed(let error): if !split() { finish(all: .failed(error)) }
         case .unprepared: confirm()
         case .exceeded(let reason):
+            if split() { return }
             guard let next = stage.next else { return finish(all: Self.refusal(.tooLarge(reason))) }
             if next == .long {
                 if narrow() { return }
@@ -106,6 +111,16 @@ final class ScriptBatch {
             guard let transaction = draft.transaction else { return finish(draft) }
             propose(transaction, of: draft)
         }
+    }
+
+    /// Ends a mixed batch that has written nothing, so that the trouble of one script does not reach those on other
+    /// keys. Returns false if this batch has to go on. That holds too once the scripts have used half their time.
+    private func split() -> Bool {
+        guard exchange(&isMixed, with: false), MonotonicClock.now() < groups[0].begun + Self.timeout / 2,
+            let queue = queue.take()
+        else { return false }
+        scheduler.split(queue, of: groups)
+        return true
     }
 
     /// Goes on with fewer scripts at a time, or returns false if there is only one.
@@ -146,12 +161,14 @@ final class ScriptBatch {
         var transaction = effects
         transaction.reservation = isRefused ? nil : reservation.take().map { .end($0) }
         ask(transaction) { [self] answer in
+            if case .failed(.unavailable, _) = answer, split() { return }
             guard case .keyspace(let found) = answer else { return finish(all: answer) }
             guard case .transaction(let succeeded, _) = found.outcome else {
-                if !narrow() { finish(all: answer) }
+                if !split(), !narrow() { finish(all: answer) }
                 return
             }
             if succeeded, draft.isComplete { return finish(draft) }
+            if split() { return }
             now = found.now
             conflicts += draft.hasWrites ? 1 : 0
             let reserves = conflicts >= ScriptLimits.conflictsBeforeReservation && stage != .long

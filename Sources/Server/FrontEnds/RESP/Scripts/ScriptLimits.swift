@@ -50,8 +50,11 @@ enum ScriptLimits {
     /// How long a long script may take, with its waits for a processor and for the disk. Then it gets `LOADING` and
     /// writes nothing. Beside busy threads, its own thread gets about a tenth of a processor.
     static let elapsedNanosecondsMax: UInt64 = 60_000_000_000
-    /// The most scripts that run together because they share a key. Further scripts wait for the next batch.
+    /// The most scripts that run together. Further scripts on their keys wait for the next batch.
     static let batchMax: Int = 64
+    /// After a mixed batch was split, only scripts with a common key run together for this long. So a load that does
+    /// not suit mixing repeats about one batch a second.
+    static let unmixedNanoseconds: UInt64 = 1_000_000_000
     /// The most keys of one connection's scripts that are compared with the keys of other scripts, to queue them.
     /// Scripts that share only further keys don't wait for each other, so they may conflict and run again.
     static let keysMax: Int = 64

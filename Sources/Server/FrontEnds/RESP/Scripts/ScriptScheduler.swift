@@ -1,5 +1,6 @@
 // Decides which scripts of one event loop run together. Scripts that share a key would make each other start again,
-// so they wait in a queue, and all that have waited then share one draft and one write.
+// so they wait in a queue, and all that have waited then share one draft and one write. Scripts that arrive in one pass
+// share them too, as a *mixed* batch, which is split by keys at the first trouble.
 import Base
 import FrontEndKit
 import KeyValue
@@ -21,8 +22,8 @@ struct ScriptGroup {
 
     var caller: Caller { members[0].job.caller }
 
-    /// The hashes of the keys that it names, in any database. A transaction shares no draft, because others would seem to change its
-    /// watched keys.
+    /// The hashes of the keys that it names, in any database. A transaction shares no draft, because others would seem
+    /// to change its watched keys.
     fileprivate var keys: [KeyDigest] {
         guard members.allSatisfy({ $0.job.comparisons.isEmpty }) else { return [] }
         var keys: [KeyDigest] = []
@@ -48,6 +49,8 @@ final class ScriptScheduler {
     private var queueOfKey: [KeyDigest: Int] = [:]
     private var newestQueue: Int = 0
     private var due: [ScriptBatch] = []
+    /// No batch is mixed before this time, on the monotonic clock.
+    private var mixesFrom: UInt64 = 0
 
     init(_ engine: ScriptEngine, on loop: any EventLoop, requests: KeyDispatcher, metrics: OperationMetrics) {
         (self.engine, self.loop, self.requests, self.metrics) = (engine, loop, requests, metrics)
@@ -62,28 +65,50 @@ final class ScriptScheduler {
             guard queues.values[place].waiting.isEmpty, queues.values[place].batch.take(group) else {
                 return queues.values[place].waiting.append(group)
             }
-            for key in keys where queueOfKey[key] == nil {
-                queueOfKey[key] = queue
-                queues.values[place].keys.append(key)
-            }
-            return
+            return add(keys, to: queue)
+        }
+        // The scripts of several signed-in connections would need a round trip more.
+        if group.begun >= mixesFrom, group.caller.user == nil, let place = queues.index(forKey: newestQueue),
+            queues.values[place].waiting.isEmpty, queues.values[place].batch.take(group, mixing: true)
+        {
+            return add(keys, to: newestQueue)
         }
         start([group], on: keys, before: [])
     }
 
-    private func start(_ groups: [ScriptGroup], on keys: [KeyDigest], before waiting: [ScriptGroup]) {
+    private func add(_ keys: [KeyDigest], to queue: Int) {
+        for key in keys where queueOfKey[key] == nil {
+            queueOfKey[key] = queue
+            queues[queue]?.keys.append(key)
+        }
+    }
+
+    /// Ends a queue whose batch is mixed and has written nothing. Its scripts are queued again by their keys.
+    func split(_ queue: Int, of groups: [ScriptGroup]) {
+        mixesFrom = MonotonicClock.now() + ScriptLimits.unmixedNanoseconds
+        for group in groups + (remove(queue)?.waiting ?? []) { submit(group) }
+    }
+
+    private func remove(_ queue: Int) -> (isMixed: Bool, waiting: [ScriptGroup])? {
+        guard let (batch, keys, waiting) = queues.removeValue(forKey: queue) else { return nil }
+        for key in keys where queueOfKey[key] == queue { queueOfKey[key] = nil }
+        return (batch.isMixed, waiting)
+    }
+
+    private func start(
+        _ groups: [ScriptGroup], on keys: [KeyDigest], before waiting: [ScriptGroup], isMixed: Bool = false
+    ) {
         newestQueue &+= 1
         for key in keys where queueOfKey[key] == nil { queueOfKey[key] = newestQueue }
-        let batch = ScriptBatch(groups, queue: newestQueue, of: self)
+        let batch = ScriptBatch(groups, queue: newestQueue, isMixed: isMixed, of: self)
         queues[newestQueue] = (batch, keys, waiting)
         start(batch)
     }
 
     /// Lets the next batch of a queue begin. It holds the groups of one user, who proposes their writes.
     func release(_ queue: Int) {
-        guard var (_, keys, waiting) = queues.removeValue(forKey: queue) else { return }
-        for key in keys where queueOfKey[key] == queue { queueOfKey[key] = nil }
-        guard !waiting.isEmpty else { return }
+        guard let (isMixed, all) = remove(queue), !all.isEmpty else { return }
+        var waiting = all
         let now = MonotonicClock.now()
         let late = Array(waiting.prefix { $0.begun + ScriptBatch.timeout <= now })
         waiting.removeFirst(late.count)
@@ -98,8 +123,7 @@ final class ScriptScheduler {
                 rest.append(group)
             }
         }
-        keys = groups.flatMap(\.keys)
-        start(groups, on: keys, before: rest)
+        start(groups, on: groups.flatMap(\.keys), before: rest, isMixed: isMixed && waiting.count > 1)
     }
 
     /// Lets a batch go on once the loop has read its sockets.
