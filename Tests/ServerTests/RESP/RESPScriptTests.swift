@@ -246,6 +246,17 @@ extension SteppedRedis {
         #expect(try redis.ask("MGET a b", on: 2) == "*2 1 1")
     }
 
+    @Test(arguments: ["EVAL", "EVAL_RO"], ["a", "other"])
+    func aScriptThatOnlyReadsNeverHasAnUnknownOutcome(command: String, key: String) throws {
+        let redis = try redis(adding: ["a"])
+        try redis.send(SteppedRedis.encode([command, "return redis.call('EXISTS', KEYS[1])", "1", key]), on: 1)
+        redis.store.loseAnswers(true)
+        #expect(try redis.receive(on: 0).hasPrefix("-UNKNOWN "))
+        let answer = try redis.receive(on: 1)
+        #expect(answer.hasPrefix(":") || answer.hasPrefix("-TRYAGAIN "))
+        if command == "EVAL_RO", key == "other" { #expect(answer == ":0\r\n") }
+    }
+
     /// The other writer is ahead of the script at every step.
     @Test func aScriptWinsAgainstAWriterThatNeverRests() throws {
         let redis = try SteppedRedis()

@@ -48,6 +48,7 @@ final class ScriptBatch {
     /// Takes scripts that arrive before it begins, so that they share its write. Returns false if they have to wait.
     func take(_ group: ScriptGroup, mixing: Bool = false) -> Bool {
         guard scriptsLeft > 0, group.caller.user == groups[0].caller.user else { return false }
+        guard !mixing || group.mayMix && groups[0].mayMix else { return false }
         scriptsLeft -= group.members.count
         groups.append(group)
         if mixing { isMixed = true }
@@ -162,6 +163,9 @@ final class ScriptBatch {
         transaction.reservation = isRefused ? nil : reservation.take().map { .end($0) }
         ask(transaction) { [self] answer in
             if case .failed(.unavailable, _) = answer, split() { return }
+            if case .failed(let error, let id) = answer {
+                return finish { draft.writers[$0] ? answer : .failed(error.ofRead, id: id) }
+            }
             guard case .keyspace(let found) = answer else { return finish(all: answer) }
             guard case .transaction(let succeeded, _) = found.outcome else {
                 if !split(), !narrow() { finish(all: answer) }

@@ -26,6 +26,8 @@ enum ScriptAttempt: Sendable {
     struct Draft: Sendable {
         /// One for each job. A script's result is its encoded reply as `.bytes`.
         let outcomes: [Result<KeyspaceAnswer.Outcome, AccessRefusal>]
+        /// For each job, whether it has run a command that can write.
+        let writers: [Bool]
         let now: Int64
         let scripts: ScriptCacheDraft
         /// The comparisons that must hold, and the writes; nil if the reads need no check in the store.
@@ -61,6 +63,8 @@ final class ScriptRun {
     private var draft: KeyDraft?
     private var scripts: ScriptCacheDraft
     private var replyBytes: Int = 0
+    /// See ``ScriptAttempt/Draft/writers``. The last is that of the running job.
+    private var writers: [Bool] = []
     /// Nil while the replies and the draft are small.
     private var grant: MemoryGrant?
     /// Why a command has ended the attempt.
@@ -84,6 +88,7 @@ final class ScriptRun {
     func attempt(_ jobs: [ScriptJob]) -> ScriptAttempt {
         var outcomes: [Result<KeyspaceAnswer.Outcome, AccessRefusal>] = []
         for job in jobs {
+            writers.append(!job.steps.isEmpty)
             do throws(AccessRefusal) {
                 if !job.steps.isEmpty || !job.comparisons.isEmpty {
                     _ = try job.caller.permitted(.transaction(KeyTransaction(if: job.comparisons, then: job.steps)))
@@ -100,7 +105,7 @@ final class ScriptRun {
         let isComplete = draft?.hasMoreExpiries != true
         return .drafted(
             ScriptAttempt.Draft(
-                outcomes: outcomes, now: draft?.now ?? 0, scripts: scripts,
+                outcomes: outcomes, writers: writers, now: draft?.now ?? 0, scripts: scripts,
                 transaction: hasWrites && isComplete ? draft?.effects : draft?.expiries,
                 hasWrites: hasWrites && isComplete, hasReads: draft?.hasReads ?? false,
                 hasJudgedTime: draft?.hasJudgedTime ?? false, isComplete: isComplete, grant: grant))
@@ -246,6 +251,7 @@ extension ScriptRun: ScriptHost {
         guard row.takes(argumentCount: command.argumentCount) else {
             return .error("ERR Wrong number of args calling command from script")
         }
+        if row.writes { writers[writers.count - 1] = true }
         let request = row.request(command)
         if case .refusal(let reply) = request, !row.isBarredFromScripts { return reply }
         if case .client(.select(let other)) = request {

@@ -22,6 +22,12 @@ struct ScriptGroup {
 
     var caller: Caller { members[0].job.caller }
 
+    /// Whether it may share a batch with scripts on other keys. Those of several signed-in connections would need a
+    /// round trip more, and a call that can't write must not wait for a write.
+    var mayMix: Bool {
+        caller.user == nil && members.allSatisfy { $0.job.scripts.allSatisfy { $0.call.mode == .writes } }
+    }
+
     /// The hashes of the keys that it names, in any database. A transaction shares no draft, because others would seem
     /// to change its watched keys.
     fileprivate var keys: [KeyDigest] {
@@ -67,8 +73,7 @@ final class ScriptScheduler {
             }
             return add(keys, to: queue)
         }
-        // The scripts of several signed-in connections would need a round trip more.
-        if group.begun >= mixesFrom, group.caller.user == nil, let place = queues.index(forKey: newestQueue),
+        if group.begun >= mixesFrom, let place = queues.index(forKey: newestQueue),
             queues.values[place].waiting.isEmpty, queues.values[place].batch.take(group, mixing: true)
         {
             return add(keys, to: newestQueue)
