@@ -60,7 +60,7 @@ PLAN: tuple[Measurement, ...] = (
     Measurement("growth", "growth-connections-10x", "run kv_a --keys 30k --clients 640 --duration 30", 36),
     # Each operation of kv and log has new servers. The time of kv leaves out loading keys and reading them back.
     single("peers-kv", "peers kv --quick --seconds 2 --blocks 15 --rows 'Redis by RESP;etcd by gRPC'", 380),
-    single("peers-operations", "peers operations --quick --seconds 0.3 --blocks 8 --rows 'RESP, one node:'", 260),
+    single("peers-operations", "peers operations --quick --seconds 0.3 --blocks 8 --rows '=RESP, one node'", 260),
     single("peers-etcd", "peers etcd --quick --seconds 3 --blocks 10", 580),
     single("peers-log", "peers log --quick --seconds 3 --blocks 10 --rows 'Redis Streams;three nodes'", 580),
     single("peers-storage", "peers storage --quick --blocks 15 --rows 'storage random;storage large'", 320),

@@ -137,7 +137,7 @@ enum KeyInterface: String, CaseIterable, Sendable {
             .init("SET in pipelines of 16", command("SET \(small) \(value)")).pipelined,
             .init("INCR in pipelines of 16", command("INCR \(counter)")).pipelined,
             .init("MSET of 10", command("MSET \(times(10, "\(small) \(value)"))")).ofSeveralKeys,
-            .init("MSETNX of 2", command("MSETNX \(times(2, "\(key("new:")) 1"))")).ofSeveralKeys,
+            .init("MSETNX of 2", command("MSETNX \(times(2, "\(key("new:")) 1"))")).among(1 << 36, .eachAtRandom),
             .init("SET EX", command("SET \(key("ttl:")) \(value) EX 600")),
             .init("SET NX PX", command("SET \(key("lock:")) owner NX PX 500")),
             .init("GETSET", command("GETSET \(small) \(value)", replyBytesMin: bytes)),

@@ -31,6 +31,8 @@ struct OperationPair: Sendable {
         }
     }
 
+    static func isOwn(row: String) -> Bool { KeyInterface.allCases.contains { row.hasPrefix($0.rawValue + ", ") } }
+
     private static let tablesMemory: [String] = ["--store-memory", "\(16 << 20)"]
     static let note: String =
         "operations: \(PeerRuns.clients) clients, random keys and values of \(PeerRuns.valueBytes) B, unless the row "
@@ -44,7 +46,7 @@ struct OperationPair: Sendable {
     func measurement(program: String, server: String) -> Measurement {
         let name = "\(interface.rawValue), \(place.rawValue)"
         let rows: [(name: String, quantity: Quantity)] = interface.load(onPeer: false).operations.flatMap {
-            [("\(name): \($0.name)", .rate), ("\(name): \($0.name) server CPU", .cost)]
+            PeerRuns.rows("\(name): \($0.name)").filter { $0.quantity == .rate || $0.quantity == .cost }
         }
         let peer = interface == .resp ? program.hasSuffix("valkey-server") ? "Valkey" : "Redis" : "etcd"
         return Measurement(name: name, sides: [peer, "Strata"], rows: rows) {
@@ -79,7 +81,7 @@ struct OperationPair: Sendable {
         return try measure(interface.load(onPeer: false), at: address, cluster.processes.map(\.pid), seed: seed)
     }
 
-    /// - Returns: for each operation, its rate and the servers' microseconds for one.
+    /// - Returns: for each operation, its rate, and the microseconds for one of the servers and of the generator.
     private func measure(
         _ load: KeyLoad, at address: SocketAddress, _ servers: [pid_t], seed: UInt64
     ) throws(LoadGenError) -> [Double] {
@@ -89,13 +91,13 @@ struct OperationPair: Sendable {
             var sender = TemplateSender(
                 operation.requests, keys: operation.keys, choice: operation.choice, clients: 0..<plan.clients,
                 seed: seed)
-            var busy: [Double] = []
+            var busy: [[Double]] = []
             let result = try sender.run(plan, to: route) {
-                busy.append(servers.compactMap { ServerProcess.processorSeconds(of: $0) }.reduce(0, +))
+                busy.append([servers, [getpid()]].map { $0.compactMap(ServerProcess.processorSeconds).reduce(0, +) })
             }
             if let error = result.firstError { throw .failed("\(operation.name): \(error)") }
             let count = Double(result.all.completed)
-            return [count / plan.windowSeconds, ((busy.last ?? 0) - (busy.first ?? 0)) / count * 1e6]
+            return [count / plan.windowSeconds] + zip(busy.last ?? [], busy.first ?? []).map { ($0 - $1) / count * 1e6 }
         }
         for operation in load.preparation { _ = try run(operation, LoopPlan(clients: PeerRuns.clients)) }
         var figures: [Double] = []

@@ -104,7 +104,9 @@ struct ServerPair: Sendable {
             let costs = PeerRuns.rows(rate.row).filter { $0.quantity == .cost }
                 .compactMap { cost in rows.first { $0.row == cost.name } }
             guard costs.count == 2 else { continue }
-            let hasOneThread = rate.row.hasSuffix("on one connection") || rate.row.hasPrefix(EtcdPair.title)
+            let hasOneThread =
+                rate.row.hasSuffix("on one connection") || rate.row.hasPrefix(EtcdPair.title)
+                || OperationPair.isOwn(row: rate.row)
             func isLimit(_ figure: (ComparisonRow) -> Double) -> Bool {
                 let busy = costs.map { figure($0) * figure(rate) / 1e6 }
                 return isGeneratorLimit(
