@@ -22,9 +22,9 @@ extension LiveKeys {
             let isAscending = query.sortTarget == .key && !query.isDescending
             if isAscending {
                 let withValues = query.content == .records
-                let pageLimit = isWhole ? nil : query.limit
+                let (pageLimit, hasFilters) = (isWhole ? nil : query.limit, query.hasFilters)
                 next = try walk(from: from, to: to, at: revision, withValues: withValues, forPageOf: pageLimit) {
-                    !query.admits($0) || builder.add($0)
+                    hasFilters && !query.admits($0) || builder.add($0)
                 }
             } else {
                 next = try fillSorted(&builder, query, from: from, to: to, at: revision, isWhole: isWhole)
@@ -155,12 +155,16 @@ extension LiveKeys {
 
 /// Collects records until a page is full.
 private struct PageBuilder {
-    private let query: RangeQuery
+    /// The most records for which memory is reserved, because a limit says little about the span.
+    private static let reservedMax: Int = 128
+
+    private let limit: Int
+    private let showsValues: Bool
     private var bytesLeft: Int
     private(set) var records: [KeyRecord] = []
 
     init(_ query: RangeQuery, capacity: Int, isWhole: Bool) {
-        self.query = query
+        (limit, showsValues) = (query.limit, query.content != .keys)
         let capacity = min(capacity, query.pageBytesMax)
         let mayFillAnswer = isWhole || query.content == .keys && query.limit == 0
         bytesLeft = mayFillAnswer ? capacity : min(capacity, KeyspaceLimits.pageBytesMax)
@@ -168,10 +172,12 @@ private struct PageBuilder {
 
     /// Returns false if the record belongs to the next page.
     mutating func add(_ record: KeyRecord) -> Bool {
-        let shown = query.shown(record)
-        guard records.isEmpty || (records.count != query.limit && shown.answerBytes <= bytesLeft) else { return false }
-        bytesLeft -= shown.answerBytes
-        records.append(shown)
+        let bytes = record.answerBytes - (showsValues ? 0 : record.value.count)
+        guard records.isEmpty || (records.count != limit && bytes <= bytesLeft) else { return false }
+        bytesLeft -= bytes
+        if records.isEmpty { records.reserveCapacity(min(limit, Self.reservedMax)) }
+        records.append(record)
+        if !showsValues, !record.value.isEmpty { records[records.count - 1].value = [] }
         return true
     }
 }

@@ -143,10 +143,7 @@ struct LiveKeys<Keys: KeyspaceReader> {
         var end: [UInt8]?
         var isCut = false
         let (rows, isNumbered) = (database.rows(from: from, to: to), database != .zero)
-        try stored.forEachRecord(from: rows.from, to: rows.to, at: revision, withValues: withValues) {
-            (row: KeyRecord) throws(KeyspaceError) -> Bool in
-            var record = row
-            if isNumbered { record.key = KeyDatabase.key(ofRow: row.key) }
+        func visit(_ record: KeyRecord) -> Bool {
             isCut = walked >= keysMax || bytesLeft <= 0 || expiredKeys.count >= expiredMax
             if !isCut {
                 walked += 1
@@ -159,6 +156,13 @@ struct LiveKeys<Keys: KeyspaceReader> {
             }
             end = record.key
             return false
+        }
+        try stored.forEachRecord(from: rows.from, to: rows.to, at: revision, withValues: withValues) {
+            (row: KeyRecord) throws(KeyspaceError) -> Bool in
+            guard isNumbered else { return visit(row) }
+            var record = row
+            record.key = KeyDatabase.key(ofRow: row.key)
+            return visit(record)
         }
         walkedKeysLeft -= walked
         readBytesLeft = bytesLeft
