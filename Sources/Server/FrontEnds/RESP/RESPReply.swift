@@ -16,6 +16,8 @@ enum RESPReply: Sendable {
     /// A simple string.
     case status(String)
     case array([RESPReply])
+    /// An array of the records' keys.
+    case keys([KeyRecord])
     /// In RESP2 an array.
     case set([RESPReply])
     case nullArray
@@ -56,6 +58,7 @@ enum RESPReply: Sendable {
         switch self {
         case .bulk(let bytes), .verbatim(let bytes), .encoded(let bytes): bytes.count + 16
         case .array(let elements), .set(let elements): elements.reduce(16) { $0 + $1.size }
+        case .keys(let records): 16 * (records.count + 1) + valueBytes
         case .map(let pairs): pairs.reduce(16) { $0 + $1.0.utf8.count + 16 + $1.1.size }
         case .status(let text), .error(let text), .fatal(let text): text.utf8.count + 3
         default: 8
@@ -67,6 +70,7 @@ enum RESPReply: Sendable {
         switch self {
         case .bulk(let bytes), .verbatim(let bytes), .encoded(let bytes): bytes.count
         case .array(let elements): elements.reduce(0) { $0 + $1.valueBytes }
+        case .keys(let records): records.indices.reduce(0) { $0 + records[$1].key.count }
         default: 0
         }
     }
@@ -112,6 +116,9 @@ enum RESPReply: Sendable {
         case .array(let elements):
             Self.writeHeader(UInt8(ascii: "*"), elements.count, to: &buffer)
             for element in elements { element.write(to: &buffer, version: version) }
+        case .keys(let records):
+            Self.writeHeader(UInt8(ascii: "*"), records.count, to: &buffer)
+            for place in records.indices { records[place].key.withUnsafeBytes { Self.writeBulk($0, to: &buffer) } }
         case .set(let elements):
             Self.writeHeader(UInt8(ascii: version == 3 ? "~" : "*"), elements.count, to: &buffer)
             for element in elements { element.write(to: &buffer, version: version) }

@@ -53,7 +53,7 @@ struct RESPScan {
                 guard page.next == nil else {
                     return .error("ERR KEYS has too many keys to look at; use SCAN, or a pattern with a longer prefix")
                 }
-                return keys(of: page, matching: pattern).map(RESPReply.array) ?? costlyPattern
+                return keys(of: page, matching: pattern).map(RESPReply.keys) ?? costlyPattern
             })
     }
 
@@ -81,8 +81,8 @@ struct RESPScan {
     private static let costlyPattern: RESPReply = .error(
         "ERR the pattern takes too long to match these keys; use a simpler one")
 
-    private static func reply(_ keys: [RESPReply], next: UInt64) -> RESPReply {
-        .array([RESPReply(text: "\(next)"), .array(keys)])
+    private static func reply(_ keys: [KeyRecord], next: UInt64) -> RESPReply {
+        .array([RESPReply(text: "\(next)"), .keys(keys)])
     }
 
     /// The interval that holds every key which matches.
@@ -93,17 +93,16 @@ struct RESPScan {
     }
 
     /// Nil if matching takes too many steps. It runs on the event loop.
-    private static func keys(of page: RangePage, matching pattern: [UInt8]) -> [RESPReply]? {
+    private static func keys(of page: RangePage, matching pattern: [UInt8]) -> [KeyRecord]? {
         let glob = KeyPattern(pattern)
         var steps = page.records.reduce(RESPLimits.matchStepsMin) {
             $0 + $1.key.count * RESPLimits.matchStepsPerByteMax
         }
         steps = min(steps, RESPLimits.matchStepsMax)
-        var keys: [RESPReply] = []
-        for record in page.records {
-            if glob.matches(record.key, steps: &steps) { keys.append(.bulk(record.key)) }
-            guard steps >= 0 else { return nil }
-        }
-        return keys
+        let all = page.records
+        // Most patterns match their whole interval. The page is then the answer, without a copy.
+        guard let other = all.indices.first(where: { !glob.matches(all[$0].key, steps: &steps) }) else { return all }
+        let keys = all[..<other] + all[(other + 1)...].filter { steps >= 0 && glob.matches($0.key, steps: &steps) }
+        return steps >= 0 ? Array(keys) : nil
     }
 }
