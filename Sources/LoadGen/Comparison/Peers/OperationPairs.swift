@@ -97,6 +97,7 @@ struct OperationPair: Sendable {
             }
             if let error = result.firstError { throw .failed("\(operation.name): \(error)") }
             let count = Double(result.all.completed)
+            guard count > 0 else { throw .failed("\(operation.name): no answer came in the window; raise --seconds") }
             return [count / plan.windowSeconds] + zip(busy.last ?? [], busy.first ?? []).map { ($0 - $1) / count * 1e6 }
         }
         for operation in load.preparation { _ = try run(operation, LoopPlan(clients: PeerRuns.clients)) }
