@@ -18,12 +18,11 @@ private struct FirstBlock {
 }
 
 /// What is known about one key of a group.
-private struct GroupRead: ~Copyable {
+private struct GroupRead {
     let hash: UInt64
     var block: FirstBlock?
-    /// The key's newest value, if it was found in `block`, and the pin that keeps it readable.
+    /// The key's newest value, if it was found in `block`. The key's pin keeps it readable.
     var value: UnsafeRawBufferPointer?
-    var pin: BlockPin?
 }
 
 extension SuperVersion {
@@ -35,29 +34,33 @@ extension SuperVersion {
         _ body: (UnsafeRawBufferPointer?) -> Bool
     ) -> Int {
         guard keys.count != 1 else { return read(keys[0], sequence: sequence, body) ? 1 : 0 }
-        // Unsafe: the reads of a group are initialized before their use, and destroyed after it.
-        return withUnsafeTemporaryAllocation(of: GroupRead.self, capacity: Self.groupMax) { memory in
-            for start in stride(from: 0, to: keys.count, by: Self.groupMax) {
-                let group = UnsafeBufferPointer(rebasing: keys[start...].prefix(Self.groupMax))
-                let reads = memory.extracting(..<group.count)
-                prefetchReads(group, sequence: sequence, into: reads)
-                defer { reads.deinitialize() }
-                for place in group.indices {
-                    let isTaken = reads[place].value.map(body) ?? read(group[place], sequence: sequence, body)
-                    guard isTaken else { return start + place }
+        // Unsafe: the reads and pins of a group are initialized before their use, and destroyed after it. Together
+        // they would exceed the 1 KiB that an allocation gets on the stack.
+        return withUnsafeTemporaryAllocation(of: GroupRead.self, capacity: Self.groupMax) { reads in
+            withUnsafeTemporaryAllocation(of: BlockPin?.self, capacity: Self.groupMax) { memory in
+                for start in stride(from: 0, to: keys.count, by: Self.groupMax) {
+                    let group = UnsafeBufferPointer(rebasing: keys[start...].prefix(Self.groupMax))
+                    let pins = memory.extracting(..<group.count)
+                    prefetchReads(group, sequence: sequence, into: reads, pins: pins)
+                    defer { pins.deinitialize() }
+                    for place in group.indices {
+                        let isTaken = reads[place].value.map(body) ?? read(group[place], sequence: sequence, body)
+                        guard isTaken else { return start + place }
+                    }
                 }
+                return keys.count
             }
-            return keys.count
         }
     }
 
-    /// Prefetches the memory that the reads of these keys will need, and initializes `reads`.
+    /// Prefetches the memory that the reads of these keys will need, and initializes `reads` and `pins`.
     private func prefetchReads(
         _ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, sequence: UInt64,
-        into reads: UnsafeMutableBufferPointer<GroupRead>
+        into reads: UnsafeMutableBufferPointer<GroupRead>, pins: UnsafeMutableBufferPointer<BlockPin?>
     ) {
         for place in keys.indices {
             reads.initializeElement(at: place, to: GroupRead(hash: keyHash(keys[place])))
+            pins.initializeElement(at: place, to: nil)
             active.prefetchSlot(of: reads[place].hash)
         }
         for place in keys.indices where !active.prefetchEntry(of: reads[place].hash) {
@@ -74,7 +77,7 @@ extension SuperVersion {
             }
             block.table._withUnsafeGuaranteedRef { table in
                 reads[place].value = table.prefetchValue(
-                    of: key, hash: hash, sequence: sequence, inCachedBlockAt: block.offset, pin: &reads[place].pin)
+                    of: key, hash: hash, sequence: sequence, inCachedBlockAt: block.offset, pin: &pins[place])
             }
         }
     }
