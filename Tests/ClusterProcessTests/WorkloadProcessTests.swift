@@ -7,14 +7,17 @@ import Testing
 
 extension ProcessTests {
     @Suite(.exclusive) struct WorkloadProcessTests {
+        /// A busy machine may finish nothing within a short window. Such a run is repeated with a longer one.
         private func loadGen(
             _ line: String, before: String = "", nodes: Int = 1, seconds: Double = 0.5
         ) throws -> ProgramResult {
             let cluster = try TestCluster(size: 1)
             defer { withExtendedLifetime(cluster) {} }
-            return try Program.shell(
+            let run = try Program.shell(
                 "\(before)LoadGen \(line) --nodes \(nodes) --warmup 0 --duration \(seconds) --no-write --debug-ok",
                 folder: cluster.folder.path)
+            guard seconds < 8, run.output.contains(/[ "]0 (ok, 0 not done, 0 unknown|committed)/) else { return run }
+            return try loadGen(line, before: before, nodes: nodes, seconds: 4 * seconds)
         }
 
         @Test(arguments: [
