@@ -26,6 +26,22 @@ import Testing
         return false
     }
 
+    @Test(arguments: [false, true]) func aThrottleEndsOnceTheStoreHasCaughtUp(catchesUp: Bool) throws {
+        let machine = ScriptedMachine()
+        let node = try leader(machine)
+        machine.writeDelay = 500_000_000
+        let first = node.propose([1], to: Self.group)
+        node.run(turns: 5)
+        let second = node.propose([2], to: Self.group)
+        node.run(turns: 10)
+        #expect(isDone(first) && second.result == nil)
+        if catchesUp { machine.writeDelay = 0 }
+        node.run(turns: 5)
+        #expect(isDone(second) == catchesUp)
+        node.run(turns: 40)
+        #expect(isDone(second))
+    }
+
     @Test func aFollowerWithASlowStoreKeepsItsBacklogOnDisk() throws {
         let (memory, machine) = (MemoryBudget(totalBytes: 1 << 20), ScriptedMachine())
         let node = try LoneHost(size: 3, memory: memory)

@@ -35,11 +35,13 @@ import Testing
 
     @Test func throttlingAddsUpToItsBound() {
         var queue = ProposalQueue()
-        expectTrue(queue.throttle(by: 50, now: 1000) == 50)
-        expectTrue(queue.throttle(by: 50, now: 1000) == 50)
+        for _ in 0..<2 { queue.throttle(by: 50, now: 1000) }
         expectTrue(queue.isThrottled(now: 1099) && !queue.isThrottled(now: 1100))
-        _ = queue.throttle(by: .max / 4, now: 1000)
-        expectTrue(queue.releaseTime == 1000 + ProposalQueue.throttleMax)
+        expectTrue(queue.awaitThrottle(now: 1000) == 100 && queue.awaitThrottle(now: 1050) == 0)
+        expectTrue(queue.releaseTime == 1100)
+        queue.throttle(by: .max / 4, now: 1000)
+        let end = 1000 + ProposalQueue.throttleMax
+        expectTrue(queue.isThrottled(now: end - 1) && !queue.isThrottled(now: end))
     }
 }
 

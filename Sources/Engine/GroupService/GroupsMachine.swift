@@ -36,6 +36,7 @@ package final class GroupsMachine: StateMachine {
     package var isReadOnFollowers: Bool { false }
     /// Whether the store asks writers to wait.
     package var needsBackpressure: Bool { coordinator.store.needsBackpressure }
+    package var delaysWrites: Bool { coordinator.store.writeDelayNanoseconds(bytes: 1) > 0 }
     /// Always false: a worker applies every entry.
     package func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool { false }
 

@@ -109,6 +109,7 @@ package final class KeyValueMachine: StateMachine {
     package var appliedAtStart: UInt64 { store.applied.index }
     /// Whether the store asks writers to wait.
     package var needsBackpressure: Bool { store.needsBackpressure }
+    package var delaysWrites: Bool { store.writeDelayNanoseconds(bytes: 1) > 0 }
 
     /// Frees the last entry's answers if they are large. The host has them now, and an idle node must not keep them.
     package func didApply(through index: UInt64) {

@@ -24,6 +24,11 @@ final class ScriptedMachine: StateMachine {
     /// The store falls behind with the entry whose payload begins with this byte.
     var fillsStore: UInt8?
     var snapshotStore: (any SnapshotStore)?
+    /// The throttle's delay for each entry, in nanoseconds.
+    var writeDelay: UInt64 = 0
+    var delaysWrites: Bool { writeDelay > 0 }
+
+    func takeWriteDelay() -> UInt64 { writeDelay }
 
     func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
         !slow.contains(entry.payload.first ?? 0)

@@ -55,8 +55,8 @@ package enum Admission: Sendable {
 /// The host's thread may call these members at any time, even while a worker applies entries: ``validate(_:)``,
 /// ``grows(by:)``, ``admit(_:at:)``, ``withdraw(from:)``, ``join(_:)``, ``answerCount(of:)``,
 /// ``stamp(_:baseOffset:term:)``, ``stamp(framed:records:baseOffset:term:)``, ``reservation(in:)``,
-/// ``recordCount(of:)``, ``needsBackpressure``, ``startOffset``, ``discard(before:)``, ``frameKind``, ``replay`` and
-/// ``snapshotStore``.
+/// ``recordCount(of:)``, ``needsBackpressure``, ``delaysWrites``, ``startOffset``, ``discard(before:)``,
+/// ``frameKind``, ``replay`` and ``snapshotStore``.
 package protocol StateMachine: AnyObject {
     /// The kind of frame that its commands travel in.
     var frameKind: FrameKind { get }
@@ -161,6 +161,9 @@ package protocol StateMachine: AnyObject {
 
     /// Returns how long to throttle writers, in nanoseconds, for the entries applied since the last call.
     func takeWriteDelay() -> UInt64
+
+    /// Whether a further write would be throttled too. Once it is false, the earlier delays end.
+    var delaysWrites: Bool { get }
 }
 
 /// The entries that a state machine needs from the log after a restart.
@@ -242,6 +245,8 @@ extension StateMachine {
     package var needsBackpressure: Bool { false }
     /// By default, writers are never throttled.
     package func takeWriteDelay() -> UInt64 { 0 }
+    /// By default false.
+    package var delaysWrites: Bool { false }
     /// By default, the machine has no files to send.
     package var snapshotStore: (any SnapshotStore)? { nil }
     /// Does nothing by default.

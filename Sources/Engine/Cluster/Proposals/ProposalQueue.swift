@@ -11,7 +11,7 @@ struct ProposalQueue {
     /// New proposals linger while at least this many commands wait for a quorum.
     static let lingerCommands = 16
 
-    /// How long proposals are postponed before the state machine is asked again, in nanoseconds.
+    /// How long postponed or throttled proposals wait before the state machine is asked again, in nanoseconds.
     static let postponement: UInt64 = 1_000_000
 
     private var waiting: [Proposal] = []
@@ -65,17 +65,25 @@ struct ProposalQueue {
     // MARK: delays
 
     /// When the delay that is in force ends; may lie in the past.
-    var releaseTime: UInt64 { max(throttledUntil, lingersUntil, postponedUntil, reserved?.until ?? 0) }
+    var releaseTime: UInt64 { max(lingersUntil, postponedUntil, reserved?.until ?? 0) }
 
     /// The first proposal is tried again in a moment.
     mutating func postpone(now: UInt64) { postponedUntil = now + Self.postponement }
 
-    /// Extends the throttle by the store's delay. Returns the nanoseconds actually added.
-    mutating func throttle(by nanoseconds: UInt64, now: UInt64) -> UInt64 {
-        let start = max(throttledUntil, now)
-        throttledUntil = min(start + nanoseconds, now + Self.throttleMax)
-        return throttledUntil - min(start, throttledUntil)
+    /// Extends the throttle by the store's delay.
+    mutating func throttle(by nanoseconds: UInt64, now: UInt64) {
+        throttledUntil = min(max(throttledUntil, now) + nanoseconds, now + Self.throttleMax)
     }
+
+    /// Lets throttled proposals wait for the next part of their delay.
+    /// - Returns: the nanoseconds that this adds to their wait.
+    mutating func awaitThrottle(now: UInt64) -> UInt64 {
+        let start = max(postponedUntil, now)
+        postponedUntil = max(start, min(throttledUntil, now + Self.postponement))
+        return postponedUntil - start
+    }
+
+    mutating func endThrottle() { throttledUntil = 0 }
 
     func isThrottled(now: UInt64) -> Bool { throttledUntil > now }
 

@@ -55,8 +55,18 @@ final class Proposer {
     func refuseGrowing(_ error: RequestError) { queue.drain(where: grows).fail(error) }
 
     /// Throttles proposals by the nanoseconds that the store has asked for.
-    func throttle(by delay: UInt64) {
-        HostCounters.add(queue.throttle(by: delay, now: context.now), to: context.counters.throttledNanoseconds)
+    func throttle(by delay: UInt64) { queue.throttle(by: delay, now: context.now) }
+
+    /// Whether the proposals must wait for the throttle. It ends early once the store has caught up: one large entry
+    /// can owe a second for a flush that takes milliseconds.
+    private func awaitsThrottle(now: UInt64) -> Bool {
+        guard queue.isThrottled(now: now) else { return false }
+        guard machine.delaysWrites else {
+            queue.endThrottle()
+            return false
+        }
+        HostCounters.add(queue.awaitThrottle(now: now), to: context.counters.throttledNanoseconds)
+        return true
     }
 
     /// Whether lingering pays off: a log write is in progress, or many commands wait for a quorum.
@@ -111,7 +121,7 @@ final class Proposer {
         }
         guard due.isEmpty, !machine.needsBackpressure else { return }
         let now = context.now
-        if queue.awaitsReservation(now: now, of: reserving) || queue.isThrottled(now: now)
+        if queue.awaitsReservation(now: now, of: reserving) || awaitsThrottle(now: now)
             || queue.lingers(now: now, isBusy: isBusyWriting) || awaitsTime
         {
             return context.schedule.delay(group)
