@@ -44,7 +44,7 @@ final class MemTable: Sendable {
     /// Adds the operations of a batch, which must fit.
     ///
     /// Skips a put of an empty value if the key already has an empty value. Rows that mark a deadline often repeat in
-    /// this way.
+    /// this way. Also skips a large put that a later operation replaces, because no reader sees a part of a batch.
     /// - Returns: the number of deletes in the batch.
     func insert(_ batch: BorrowedBatch, firstSequence: UInt64) -> UInt64 {
         var deleteCount: UInt64 = 0
@@ -65,6 +65,7 @@ final class MemTable: Sendable {
                 wasRepeat = hasEmptyValue(at: operation.key)
                 if wasRepeat { continue }
             }
+            if operation.value.count >= Self.bytesPerLook, skipsRepeats, isReplaced(operation, by: cursor) { continue }
             if searched &>> position & 1 == 1 { list.arrive(at: position, of: walks) }
             let fits =
                 operation.kind == .deleteRange
@@ -75,6 +76,20 @@ final class MemTable: Sendable {
         }
         precondition(cursor.seen == batch.count && cursor.isAtEnd, "a batch holds as many operations as it counts")
         return deleteCount
+    }
+
+    /// For this many bytes of a value, one later operation is looked at. That costs far less than copying them.
+    private static var bytesPerLook: Int { 512 }
+
+    @inline(never)  // small values never come here
+    private func isReplaced(_ operation: BatchOperation, by following: BatchCursor) -> Bool {
+        guard operation.kind == .put else { return false }
+        var (ahead, looks) = (following, operation.value.count / Self.bytesPerLook)
+        while looks > 0, let later = ahead.next() {
+            if later.kind != .deleteRange, compare(later.key, operation.key) == 0 { return true }
+            looks -= 1
+        }
+        return false
     }
 
     /// Prepares the inserts of a batch's next group of keys, so that their cache misses overlap.
