@@ -30,6 +30,20 @@ import Testing
         return (try keys.count(from: name(200), to: name(1800), at: revision, limit: .max), rows.visited)
     }
 
+    @Test func withoutHistoryACountLastsUntilTheNextChange() throws {
+        let replica = try KeyspaceReplica()
+        try replica.run((0..<1000).map { put(2 * $0) })
+        let counts = RangeCounts(following: replica.machine.changes)
+        #expect(try count(replica, counts).keys == 800)
+        #expect(try count(replica, counts) == (800, 0))
+        // The ring can't tell which of these adds a key.
+        try replica.run([put(300), put(301)])
+        #expect(try count(replica, counts).keys == 801)
+        try replica.perform(.setHistory(isOn: true))
+        try replica.run([put(303)])
+        #expect(try count(replica, counts).keys == 802)
+    }
+
     @Test(arguments: [1, 2, 3] as [UInt64])
     func aCountAfterWritesNeedsNoWalk(seed: UInt64) throws {
         let replica = try filled()

@@ -37,7 +37,7 @@ final class RangeCounts: Sendable {
     init(following ring: ChangeRing? = nil) { self.ring = ring }
 
     /// Returns a known count at `revision` whose range shares one bound with this one, and is little larger.
-    /// - Parameter oldestRevision: history has been on since this revision.
+    /// - Parameter oldestRevision: history has been on since this revision. Without history it is `revision`.
     func nearest(to from: [UInt8], end to: [UInt8]?, at revision: UInt64, oldestRevision: UInt64) -> Count? {
         let known = counts.withLock { counts in
             counts.lazy

@@ -82,7 +82,7 @@ struct StoredKeyspace<Rows: RowSource>: KeyspaceReader {
     func count(from: [UInt8], to: [UInt8]?, at revision: UInt64?, limit: Int) throws(KeyspaceError) -> Int {
         guard limit > 0 else { return 0 }
         if from.isEmpty, to == nil, revision == nil, let known = rows.userKeyCount { return min(known, limit) }
-        guard let counts, hasHistory, KeyDatabase(ofRow: from) == .zero, KeyDatabase(ofRow: to ?? []) == .zero else {
+        guard let counts, KeyDatabase(ofRow: from) == .zero, KeyDatabase(ofRow: to ?? []) == .zero else {
             return try walkedCount(from: from, to: to, at: revision, limit: limit)
         }
         var keys = limit
