@@ -30,7 +30,6 @@ package final class KeyValueMachine: StateMachine {
     /// Buffers for the writes of the entry and of the command being applied. They are reused to avoid allocations.
     let rows: EntryRows
     let writer: CommandWriter
-    private var forecast: ReadForecast = ReadForecast()
     /// The entry that was decoded for the forecast, until it is applied.
     private var decoded: (index: UInt64, stamp: CommandList.Stamp, commands: [KeyValueCommand])?
     /// The last entry that `state` reflects. If the store's own index differs, a snapshot has replaced the store.
@@ -206,7 +205,7 @@ package final class KeyValueMachine: StateMachine {
     /// Whether the host's thread may apply the entry: it must fit the turn's byte budget and need no disk access.
     package func appliesInMemory(_ entry: CommittedEntry, after bytes: Int) -> Bool {
         let store = store.current
-        if bytes == 0 { forecast.beginTurn() }
+        if bytes == 0 { rows.forecast.beginTurn() }
         guard store.appliesInMemory, bytes + entry.payload.count <= Self.bytesPerTurn else { return false }
         guard store.applied.index == applied, state?.hasHistory != true else { return false }
         guard CommandList.isList(entry.payload) else {
@@ -219,7 +218,7 @@ package final class KeyValueMachine: StateMachine {
             let (stamp, commands) = CommandList.decode(entry.payload)
         else { return false }
         decoded = (entry.index, stamp, commands)
-        return forecast.isInMemory(commands, of: store)
+        return rows.forecast.isInMemory(commands, of: store)
     }
 
     /// Applies an entry atomically and returns its first revision. An unreadable entry is reported and skipped.
@@ -246,6 +245,7 @@ package final class KeyValueMachine: StateMachine {
                 return .success(first)
             }
             defer { rows.removeAll() }
+            rows.forecast.checkRows(of: store)
             guard let first = isList ? try applyList(entry, at: position) : try applyPlain(entry, at: position) else {
                 return try skip(entry, at: position)
             }
@@ -326,7 +326,7 @@ package final class KeyValueMachine: StateMachine {
     private func decode(_ entry: CommittedEntry) -> (CommandList.Stamp, [KeyValueCommand])? {
         if let known = decoded.take(), known.index == entry.index { return (known.stamp, known.commands) }
         guard let (stamp, commands) = CommandList.decode(entry.payload) else { return nil }
-        if commands.count > Self.readingCommandsMax { _ = forecast.isInMemory(commands, of: store.current) }
+        if commands.count > Self.readingCommandsMax { _ = rows.forecast.isInMemory(commands, of: store.current) }
         return (stamp, commands)
     }
 

@@ -15,6 +15,7 @@ final class EntryRows: RowSource {
 
     private let store: any StorageEngine
     var batch: WriteBatch = WriteBatch()
+    var forecast: ReadForecast = ReadForecast()
     /// Reads throw a refusal once ``work`` is beyond this.
     private(set) var limit: Work?
 
@@ -74,6 +75,7 @@ final class EntryRows: RowSource {
                 byKey = WritesByKey()
             }
         }
+        forecast.forgetRows()
         (deletedSpans, indexedBytes, rowsRead, bytesRead, limit) = ([], Self.emptyBytes, 0, 0, nil)
     }
 
@@ -97,10 +99,15 @@ final class EntryRows: RowSource {
     /// The bytes are valid until `body` returns.
     private func find(_ key: UnsafeRawBufferPointer, _ body: (UnsafeRawBufferPointer?) -> Void) throws(KeyspaceError) {
         catchUp()
+        let stored = forecast.row(of: key)
         if !writes.isEmpty, let place = place(of: key, hash: KeyDigest(key)) {
             batch.bytes.withUnsafeBytes { bytes in body(writes[place].value.map { .init(rebasing: bytes[$0]) }) }
         } else if !deletedSpans.isEmpty, isInDeletedSpan(key) {
             body(nil)
+        } else if case .missing = stored {
+            body(nil)
+        } else if case .value(let range) = stored {
+            forecast.values.withUnsafeBytes { body(UnsafeRawBufferPointer(rebasing: $0[range])) }
         } else if !store.withValueInMemory(of: key, body) {
             let value: [UInt8]?
             do throws(StorageError) {

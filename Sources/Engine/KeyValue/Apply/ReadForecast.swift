@@ -1,6 +1,6 @@
 // Tells before an entry is applied whether its commands will find all that they read in memory. The host's thread then
-// applies it, which saves two wake-ups (decision 12). Looking the keys up together also prefetches them. It must answer
-// no for a command that may walk rows or compute for long.
+// applies it, which saves two wake-ups (decision 12). It must answer no for a command that may walk rows or compute
+// for long. Keys that are looked up together share their cache misses, so it keeps the small values for the commands.
 import Storage
 
 /// The keys that one entry reads. It is reused, so that it allocates nothing.
@@ -9,10 +9,28 @@ struct ReadForecast {
     private static let keysMax: Int = 4096
     /// The most bytes that the commands of one turn may copy from the values that they read.
     private static let bytesMax: Int = 256 << 10
+    /// A larger value is looked up again, which costs less than a further copy.
+    private static let keptValueBytesMax: Int = 1024
+    /// How many keys a read may be ahead of the last one. Commands don't read all that they might.
+    private static let skippedKeysMax: Int = 8
+
+    /// What the store has for a key.
+    enum Row {
+        case missing
+        /// The place in ``values``.
+        case value(Range<Int>)
+        case unknown
+    }
 
     /// The keys, back to back.
     private var keys: [UInt8] = []
     private var ends: [Int] = []
+    /// The rows of the first keys, while the store has `sequence`.
+    private var rows: [Row] = []
+    private(set) var values: [UInt8] = []
+    private var sequence: UInt64 = 0
+    /// The place of the key that is expected next.
+    private var next: Int = 0
     /// The entry's own writes can make a value as large as the largest put, plus all edits.
     private var putBytesMax: Int = 0
     private var editBytes: Int = 0
@@ -26,8 +44,11 @@ struct ReadForecast {
         keys.removeAll(keepingCapacity: keys.count <= Self.bytesMax)
         ends.removeAll(keepingCapacity: true)
         (putBytesMax, editBytes) = (0, 0)
+        forgetRows()
         for place in commands.indices where !note(commands[place]) { return false }
         var bytesLeft = turnBytesLeft - ends.count * (putBytesMax + editBytes)
+        var (rows, values) = (exchange(&rows, with: []), exchange(&values, with: []))
+        defer { (self.rows, self.values, sequence) = (rows, values, store.lastSequence) }
         // Unsafe: the pointers are used only during the lookup, and each is written before it is read.
         let found = keys.withUnsafeBytes { [ends] keys in
             withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: ends.count) { pointers in
@@ -37,12 +58,43 @@ struct ReadForecast {
                 }
                 return store.withValuesInMemory(of: UnsafeBufferPointer(pointers)) { value in
                     bytesLeft -= value?.count ?? 0
+                    rows.append(value.map { Self.keep($0, in: &values) } ?? .missing)
                     return true
                 }
             }
         }
         turnBytesLeft = max(0, bytesLeft)
         return found == ends.count && bytesLeft >= 0
+    }
+
+    private static func keep(_ value: UnsafeRawBufferPointer, in values: inout [UInt8]) -> Row {
+        guard value.count <= keptValueBytesMax, values.count < bytesMax else { return .unknown }
+        values.append(contentsOf: value)
+        return .value(values.count - value.count..<values.count)
+    }
+
+    /// The row of a key that the entry reads now, from before the entry's own writes.
+    mutating func row(of key: UnsafeRawBufferPointer) -> Row {
+        for place in next..<min(rows.count, next + Self.skippedKeysMax) {
+            let own = (place == 0 ? 0 : ends[place - 1])..<ends[place]
+            // The bytes are only compared.
+            guard keys.withUnsafeBytes({ key.hasSameBytes(as: .init(rebasing: $0[own])) }) else { continue }
+            next = place + 1
+            return rows[place]
+        }
+        return .unknown
+    }
+
+    /// Forgets the rows if the store has changed since they were looked up.
+    mutating func checkRows(of store: any StorageEngine) {
+        if !rows.isEmpty, store.lastSequence != sequence { forgetRows() }
+    }
+
+    mutating func forgetRows() {
+        guard !rows.isEmpty else { return }
+        rows.removeAll(keepingCapacity: true)
+        values.removeAll(keepingCapacity: true)
+        next = 0
     }
 
     // Each of these returns false if it can't tell what will be read.
