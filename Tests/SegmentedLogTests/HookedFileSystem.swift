@@ -11,6 +11,9 @@ final class HookedFileSystem: FileSystem {
     /// By path, what was to be written back.
     let writebacks = Mutex<[String: [Range<UInt64>]]>([:])
 
+    /// What was to be dropped from the cache.
+    let drops = Mutex<[Range<UInt64>]>([])
+
     let batchesGain: Bool
 
     init(_ base: any FileSystem, batchesGain: Bool = false) {
@@ -78,6 +81,7 @@ private final class HookedFile: File {
     func startWriteback(at position: UInt64, count: Int) {
         owner.writebacks.withLock { $0[path, default: []].append(position..<position + UInt64(count)) }
     }
+    func dropFromCache(_ range: Range<UInt64>) { owner.drops.withLock { $0.append(range) } }
     func truncate(to size: UInt64) throws(FileIOError) { try base.truncate(to: size) }
     func zeroFill(at position: UInt64, count: UInt64) throws(FileIOError) {
         try base.zeroFill(at: position, count: count)

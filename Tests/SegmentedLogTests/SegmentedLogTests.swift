@@ -4,6 +4,7 @@ import FileIO
 import PosixIO
 import SegmentedLog
 import SuiteTraits
+import Synchronization
 import TestSupport
 import Testing
 
@@ -185,6 +186,23 @@ import Testing
             let again = try SegmentedLog.open(directory: folder, fileSystem: files, options: options)
             #expect(again.recovery.segmentCount > 1)
             try model.check(again)
+        }
+    }
+
+    @Test(arguments: RealDisk.granted, [WriteDurability.power, .process])
+    func onlyDurableBytesLeaveTheCache(disk: RealDisk, durability: WriteDurability) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
+            let (hooked, payload) = (HookedFileSystem(files), [UInt8](repeating: 7, count: 300_000))
+            var options = SegmentedLog.Options()
+            options.naming = .index
+            let log = try SegmentedLog.open(directory: folder, fileSystem: hooked, options: options)
+            log.limitCache(toBytes: 1 << 20)
+            for index in 1...18 as ClosedRange<UInt64> {
+                var batch = FrameBatch()
+                batch.append(kind: .command, index: index, term: 1, baseOffset: 0, recordCount: 0, payload: payload)
+                try log.append(batch, durability: durability)
+            }
+            #expect(hooked.drops.withLock { $0 } == (durability == .power ? [0..<2 << 20, 2 << 20..<4 << 20] : []))
         }
     }
 

@@ -112,6 +112,8 @@ final class SegmentFile: File {
     /// The next operation repeats a write that fails here.
     func startWriteback(at position: UInt64, count: Int) { try? flushed().startWriteback(at: position, count: count) }
 
+    func dropFromCache(_ range: Range<UInt64>) { file.dropFromCache(range) }
+
     func truncate(to size: UInt64) throws(FileIOError) { try flushed().truncate(to: size) }
 
     func zeroFill(at position: UInt64, count: UInt64) throws(FileIOError) {

@@ -25,7 +25,7 @@ struct SegmentTail: Sendable {
     private var unsyncedMarker: SyncMarkers = SyncMarkers()
     private var access: Access
     /// Whether the file has bytes that only the journal makes durable.
-    private var isJournaled: Bool = false
+    private(set) var isJournaled: Bool = false
     var listed: WriteBuffers = WriteBuffers()
 
     /// Describes a file of `fileEnd` bytes whose frames end at `end`.

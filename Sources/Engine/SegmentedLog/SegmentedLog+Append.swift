@@ -95,6 +95,8 @@ extension SegmentedLog {
             $0.publish(batch, at: framesStart, interval: options.indexIntervalBytes)
             if append.completion != .cachedWrite { $0.noteDurable(through: batch.lastIndex) }
         }
+        guard append.completion != .cachedWrite || writer.isJournaled else { return }
+        dropFromCache(behind: append.start.position..<framesStart + UInt64(batch.byteCount))
     }
 
     /// Makes everything appended so far durable. May run concurrently with the writer and with other syncs.

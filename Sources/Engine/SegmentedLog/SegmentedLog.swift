@@ -137,6 +137,8 @@ public final class SegmentedLog: Sendable {
     /// Held while segments are removed; a thread that needs both locks takes `writer` first. The value is the segment
     /// that a failed trim has dropped from the list but may have left on disk.
     let removal = Mutex<Segment?>(nil)
+    /// See ``limitCache(toBytes:)``.
+    let cachedBytes: Atomic<UInt64> = Atomic(.max)
 
     init(directory: String, fileSystem: any FileSystem, options: Options, recovered: RecoveredLog, journal: LogJournal?)
     {

@@ -136,6 +136,10 @@ public protocol File: AnyObject, Sendable {
     /// Asks the kernel to start writing a range to disk, so that a later ``sync()`` is short. It promises nothing.
     func startWriteback(at position: UInt64, count: Int)
 
+    /// Asks the kernel to free the cached pages of a range, so that later writes reuse their memory. It keeps those
+    /// that the device lacks, and changes no content.
+    func dropFromCache(_ range: Range<UInt64>)
+
     /// Sets the size; a longer file reads zeros in the new part. Not durable before ``sync()``.
     func truncate(to size: UInt64) throws(FileIOError)
 
@@ -171,6 +175,9 @@ public protocol FileMapping: AnyObject, Sendable {
 extension File {
     /// By default, does nothing.
     public func startWriteback(at position: UInt64, count: Int) {}
+
+    /// By default, does nothing.
+    public func dropFromCache(_ range: Range<UInt64>) {}
 
     /// Returns nil: by default, a backend can't map files.
     public func map(at position: UInt64, count: Int, isFilledSoon: Bool) throws(FileIOError) -> (any FileMapping)? {

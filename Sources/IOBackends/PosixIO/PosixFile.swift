@@ -144,6 +144,12 @@ package final class PosixFile: File {
         kernel.startWriteback(descriptor, at: off_t(clamping: position), count: off_t(count))
     }
 
+    package func dropFromCache(_ range: Range<UInt64>) {
+        // A length of 0 would mean the rest of the file.
+        guard !range.isEmpty else { return }
+        _ = posix_fadvise(descriptor, off_t(clamping: range.lowerBound), off_t(range.count), POSIX_FADV_DONTNEED)
+    }
+
     private func synchronize(_ operation: FileIOError.Operation) throws(FileIOError) {
         _ = try retrying(operation, path) { fdatasync(descriptor) }
     }

@@ -108,6 +108,7 @@ final class UringFile: File {
     func size() throws(FileIOError) -> UInt64 { try base.size() }
     func truncate(to size: UInt64) throws(FileIOError) { try base.truncate(to: size) }
     func startWriteback(at position: UInt64, count: Int) { base.startWriteback(at: position, count: count) }
+    func dropFromCache(_ range: Range<UInt64>) { base.dropFromCache(range) }
     func zeroFill(at position: UInt64, count: UInt64) throws(FileIOError) {
         try base.zeroFill(at: position, count: count)
     }

@@ -76,6 +76,8 @@ final class Group {
         let base = (seed >> 32) << 32
         reads = GroupReads(group: id, core: core, applied: applied, context: context, seed: base)
         snapshots = machine.snapshotStore.map { GroupSnapshots(store: $0, log: log, context: context, seed: base) }
+        // Commands are read again only at a start, and for a follower that is further behind than the log in memory.
+        if machine.frameKind == .command { log.file.limitCache(toBytes: 8 << 20) }
     }
 
     // MARK: the core's input
