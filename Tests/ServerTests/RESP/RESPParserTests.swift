@@ -73,6 +73,49 @@ import Testing
         #expect(lentCount > 3000)
     }
 
+    /// The same for `consumeAlike`, whose commands share all but their first argument.
+    @Test func lendingSimilarCommandsAgreesWithParsing() {
+        var (random, lentCount) = (SeededRandom(seed: 6), 0)
+        for round in 0..<3000 {
+            var bytes: [UInt8] = []
+            for _ in 0...random.below(20) {
+                let key = String(repeating: "k", count: [0, 1, 1, 9, 10, 123, 10_000][random.below(7)])
+                let (name, rest) = (random.below(9) == 0 ? "SETEX" : "SETNX", random.below(9) == 0 ? "w" : "v")
+                bytes += SteppedRedis.encode([name, key, rest].dropLast(round % 3 == 0 ? 1 : 0)).utf8
+            }
+            if round % 2 == 0 {
+                bytes[random.below(min(bytes.count, 90))] = Array("\r\n*$0-g\n'".utf8)[random.below(9)]
+            }
+            let cut = random.below(min(bytes.count, 150))
+            let outcomes = [false, true].map { lends in
+                var (parser, commands) = (RESPParser(), [[[UInt8]]]())
+                for chunk in [bytes[..<cut], bytes[cut...]] {
+                    parser.append(ByteBuffer(bytes: chunk))
+                    while true {
+                        guard let isWhole = try? parser.parse() else { return commands + [[]] }
+                        guard isWhole else { break }
+                        let words = parser.arguments(from: 0)
+                        let wasServed =
+                            lends && words.count > 1
+                            && parser.consumeAlike { keys in
+                                let served = keys.prefix(random.below(20))
+                                commands += served.map { [words[0], Array($0)] + words.dropFirst(2) }
+                                lentCount += served.dropFirst().count
+                                return served.count
+                            }
+                        if wasServed { continue }
+                        commands.append(words)
+                        parser.consume()
+                    }
+                }
+                return commands
+            }
+            let isSame = outcomes[0] == outcomes[1]
+            #expect(isSame, "round \(round)")
+        }
+        #expect(lentCount > 3000)
+    }
+
     private static func quoted(_ argument: [UInt8], _ random: inout SeededRandom) -> [UInt8] {
         var text: [UInt8] = [UInt8(ascii: "\"")]
         for byte in argument {

@@ -31,6 +31,22 @@ import Testing
         #expect(try filled().ask("PING; \(command); PING") == "+PONG \(reply) +PONG")
     }
 
+    @Test(arguments: [
+        ("STRLEN", [], ":5 :0 :0 :0 :0 :5"), ("EXISTS", [], ":1 :1 :0 :0 :0 :1"),
+        ("GETRANGE", ["0", "1"], "he '' '' '' '' he"),
+    ])
+    func similarCommandsOfAPipelineRunInOrder(name: String, rest: [String], replies: String) throws {
+        let commands = ["a", "empty", "none", "none", "expired", "a"].map { SteppedRedis.encode([name, $0] + rest) }
+        #expect(try SteppedRedis.brief(filled().exchange(commands.joined())) == replies)
+    }
+
+    /// A client that has given up on a lock releases it on another connection.
+    @Test(arguments: ["DEL lock", "DELIFEQ lock me"]) func noWriteOvertakesOneThatTheNodeHas(release: String) throws {
+        let redis = try filled()
+        try redis.send("SET lock me NX\r\n", on: 1)
+        #expect(try redis.ask("\(release); EXISTS lock") == ":1 :0")
+    }
+
     @Test func theReplyToManyKeysIsWhole() throws {
         let redis = try filled()
         for count in [RESPLimits.keysAtOnceMax, RESPLimits.keysAtOnceMax + 1] {

@@ -122,27 +122,23 @@ struct RESPAnswers {
         return true
     }
 
-    /// Encodes the reply to a read that has no place, while ``count`` is 0.
+    /// Encodes the reply to MGET or EXISTS, which has no place, while ``count`` is 0.
     /// - Parameter serve: passes the value of each key to its argument, and returns whether that took them all.
     /// - Returns: false if nothing was encoded.
     mutating func append(_ read: RESPRead, keyCount: Int, serve: ((BorrowedValue?) -> Bool) -> Bool) -> Bool {
         let start = output.writerIndex
-        var (existing, reply): (Int, RESPReply?) = (0, nil)
+        var existing = 0
         if case .values = read { RESPReply.writeHeader(UInt8(ascii: "*"), keyCount, to: &output) }
         let isWhole = serve { value in
-            switch read {
-            case .values: return write(value)
-            case .count: existing += value == nil ? 0 : 1
-            case .type, .deadline, .part: reply = read.reply(to: value)
-            }
+            if case .values = read { return write(value) }
+            existing += value == nil ? 0 : 1
             return true
         }
         guard isWhole else {
             output.moveWriterIndex(to: start)
             return false
         }
-        if case .count = read { reply = .integer(existing) }
-        if let reply { encode(reply) }
+        if case .count = read { encode(.integer(existing)) }
         queue.skipOldest()
         return true
     }

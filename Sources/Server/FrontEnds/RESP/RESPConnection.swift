@@ -190,6 +190,11 @@ extension RESPConnection {
                 reply(.fatal("ERR Protocol error: \(error.message)"))
                 return false
             }
+            if case .read(let read) = request, mayGetAtOnce,
+                read.answer(&parser, by: access.caller, from: requests, operations, now, into: &answers)
+            {
+                continue
+            }
             guard start(request, parser) else {
                 held = held ?? request
                 return false
@@ -275,11 +280,7 @@ extension RESPConnection {
         case .get:
             guard enter(.reading) else { return false }
             parser.withArgument(1) { get($0) }
-        case .read(let read):
-            if mayGetAtOnce, read.answer(parser, by: access.caller, from: requests, operations, now, into: &answers) {
-                return true
-            }
-            return run(read.plan(parser))
+        case .read(let read): return run(read.plan(parser))
         case .put(let put):
             guard enter(.writing) else { return false }
             parser.withPut(put) { submit($0, bytes: $0.byteCount) }

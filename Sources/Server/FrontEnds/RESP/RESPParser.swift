@@ -163,18 +163,48 @@ struct RESPParser {
     /// - Returns: whether it has dropped any. Unsafe: the keys are valid only during the call of `serve`.
     mutating func consumeGets(_ serve: (_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int) -> Bool {
         guard progress.offset == 0, progress.scanned == 0 else { return false }
+        return consumeRun(endBytes: 2, serve) { bytes, offset in Self.key(ofGetAt: offset, in: bytes) }
+    }
+
+    /// Like ``consumeGets(_:)``, for the parsed command and for those behind it that differ from it only in argument 1.
+    mutating func consumeAlike(_ serve: (_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int) -> Bool {
+        guard !isInline else {
+            guard withKeys(1, serve) > 0 else { return false }
+            consume()
+            return true
+        }
+        // The head ends with the `$` before the key's length.
+        let (own, headBytes) = (progress.ranges[1], progress.ranges[0].upperBound + 3)
+        let tail = own.upperBound..<progress.offset
+        return consumeRun(endBytes: tail.count, serve) { bytes, offset in
+            if offset == 0 { return own }
+            guard bytes[offset...].starts(with: bytes[..<headBytes]),
+                let key = Self.key(withLengthAt: offset + headBytes, in: bytes)
+            else { return nil }
+            return bytes[key.upperBound...].starts(with: bytes[tail]) ? key : nil
+        }
+    }
+
+    /// - Parameters:
+    ///   - endBytes: the bytes of each command behind its key.
+    ///   - key: finds the key of the command at an offset; nil ends the run.
+    @inline(__always)  // two callers, each with its closures
+    private mutating func consumeRun(
+        endBytes: Int, _ serve: (UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int,
+        key: (UnsafeRawBufferPointer, _ offset: Int) -> Range<Int>?
+    ) -> Bool {
         let consumed = buffer.withUnsafeReadableBytes { bytes in
-            withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: Self.getsMax) { keys -> Int in
+            withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: Self.runMax) { keys -> Int in
                 var (count, offset) = (0, 0)
-                while count < Self.getsMax, let key = Self.key(ofGetAt: offset, in: bytes) {
+                while count < Self.runMax, let key = key(bytes, offset) {
                     keys.initializeElement(at: count, to: UnsafeRawBufferPointer(rebasing: bytes[key]))
-                    (count, offset) = (count + 1, key.upperBound + 2)
+                    (count, offset) = (count + 1, key.upperBound + endBytes)
                 }
                 let served = count == 0 ? 0 : serve(UnsafeBufferPointer(rebasing: keys[..<count]))
                 guard served > 0, let start = bytes.baseAddress, let last = keys[served - 1].baseAddress else {
                     return 0
                 }
-                return last - start + keys[served - 1].count + 2
+                return last - start + keys[served - 1].count + endBytes
             }
         }
         guard consumed > 0 else { return false }
@@ -183,24 +213,29 @@ struct RESPParser {
         return true
     }
 
-    /// The most keys that ``consumeGets(_:)`` lends at once.
-    private static var getsMax: Int { 16 }
+    /// The most keys that are lent at once.
+    private static var runMax: Int { 16 }
 
-    /// Where the key is, if a whole GET of a key with 1 to 9,999 bytes begins at `offset`.
+    /// Where the key is, if a whole GET begins at `offset`.
     private static func key(ofGetAt offset: Int, in bytes: UnsafeRawBufferPointer) -> Range<Int>? {
         // The bytes of `*2\r\n$3\r\n` and of `get\r\n$` as little-endian words, and the bits that make letters small.
         let (head, name, lowerCase): (UInt64, UInt64, UInt64) = (0x0a0d_3324_0a0d_322a, 0x240a_0d74_6567, 0x20_2020)
         func word(_ place: Int) -> UInt64 {
             UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: place, as: UInt64.self))
         }
+        guard offset + 16 <= bytes.count, word(offset) == head, word(offset + 8) & 0xffff_ffff_ffff | lowerCase == name
+        else { return nil }
+        return key(withLengthAt: offset + 14, in: bytes)
+    }
+
+    /// Where the key is, if the length of a whole bulk string of 1 to 9,999 bytes begins at `digits`.
+    @inline(__always)  // a part of each GET
+    private static func key(withLengthAt digits: Int, in bytes: UnsafeRawBufferPointer) -> Range<Int>? {
         func endsLine(_ place: Int) -> Bool {
             place + 2 <= bytes.count && bytes[place] == UInt8(ascii: "\r") && bytes[place + 1] == UInt8(ascii: "\n")
         }
-        // The shortest such command has 20 bytes, so four digits can be read.
-        let digits = offset + 14
-        guard offset + 20 <= bytes.count, word(offset) == head, word(offset + 8) & 0xffff_ffff_ffff | lowerCase == name,
-            bytes[digits] != UInt8(ascii: "0")
-        else { return nil }
+        // The shortest such string ends six bytes later, so four digits can be read.
+        guard digits + 6 <= bytes.count, bytes[digits] != UInt8(ascii: "0") else { return nil }
         var (place, length) = (digits, 0)
         while place < digits + 4, bytes[place] &- UInt8(ascii: "0") < 10 {
             length = length * 10 + Int(bytes[place] - UInt8(ascii: "0"))

@@ -22,6 +22,15 @@ enum RESPRead {
         }
     }
 
+    /// Whether ``reply(to:)`` answers the parsed command.
+    private func readsOneKey(argumentCount: Int) -> Bool {
+        switch self {
+        case .values: false
+        case .count: argumentCount == 2
+        case .type, .deadline, .part: true
+        }
+    }
+
     /// Whether the reply may be as large as the values.
     private var sendsValues: Bool {
         switch self {
@@ -30,33 +39,48 @@ enum RESPRead {
         }
     }
 
-    /// The reply of a command that reads one key; nil for the others. `value` is nil for a missing key.
+    /// The reply of a command that reads one key; nil for MGET. `value` is nil for a missing key.
     func reply(to value: BorrowedValue?) -> RESPReply? {
         switch self {
-        case .values, .count: nil
+        case .values: nil
+        case .count: .integer(value == nil ? 0 : 1)
         case .type: Self.typeName(exists: value != nil)
         case .deadline(let unit): Self.time(exists: value != nil, value?.expiry, in: unit)
         case .part(let part): Self.cut(part.result(for: value?.bytes ?? UnsafeRawBufferPointer(start: nil, count: 0)))
         }
     }
 
-    /// Answers the parsed command from the store's memory. The connection must have no request in flight.
+    /// Answers the parsed command from the store's memory, and drops it. A command for one key takes along the same
+    /// commands for other keys behind it. The connection must have no request in flight.
     /// - Returns: false if its ``plan(_:)`` must serve it.
     func answer(
-        _ parser: RESPParser, by caller: Caller, from requests: KeyDispatcher, _ operations: RESPOperations,
+        _ parser: inout RESPParser, by caller: Caller, from requests: KeyDispatcher, _ operations: RESPOperations,
         _ begun: UInt64, into answers: inout RESPAnswers
     ) -> Bool {
         let count = keyCount(in: parser)
-        guard count <= RESPLimits.keysAtOnceMax else { return false }
         let operation = count == 1 ? operations.keys.get : operations.keys.transaction
-        return parser.withKeys(count) { keys in
-            answers.append(self, keyCount: count) { accept in
-                let served = requests.getAtOnce(
-                    keys, areOneRequest: true, sendsValues: sendsValues, by: caller, operation: operation, begun: begun,
-                    accept)
-                return served > 0
+        func serve(_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>, asOne: Bool, _ accept: (BorrowedValue?) -> Bool)
+            -> Int
+        {
+            requests.getAtOnce(
+                keys, areOneRequest: asOne, sendsValues: sendsValues, by: caller, operation: operation, begun: begun,
+                accept)
+        }
+        if readsOneKey(argumentCount: parser.argumentCount) {
+            return parser.consumeAlike { keys in
+                serve(keys, asOne: false) { value in
+                    guard answers.hasCapacity, let reply = reply(to: value) else { return false }
+                    answers.append(reply)
+                    return true
+                }
             }
         }
+        guard count <= RESPLimits.keysAtOnceMax else { return false }
+        let isServed = parser.withKeys(count) { keys in
+            answers.append(self, keyCount: count) { serve(keys, asOne: true, $0) > 0 }
+        }
+        if isServed { parser.consume() }
+        return isServed
     }
 
     func plan(_ parser: RESPParser) -> RESPPlan {
