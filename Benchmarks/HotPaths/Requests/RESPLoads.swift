@@ -115,6 +115,12 @@ enum Append: CountingCommand {
     static let end: StaticString = "$1\r\nx\r\n"
 }
 
+/// A script that reads and writes.
+enum Script: CountingCommand {
+    static let start: StaticString = "*4\r\n$4\r\nEVAL\r\n$34\r\nreturn redis.call('INCR', KEYS[1])\r\n$1\r\n1\r\n"
+    static let end: StaticString = ""
+}
+
 struct CountingLoad<Command: CountingCommand>: Load {
     private let listener: Listener
     private let answer: ByteBuffer = ByteBuffer(string: ":1\r\n")

@@ -29,6 +29,7 @@ private let commandPaths: [HotPath] =
     + paths("resp-mset", MultipleSetLoad.self, shapes: [(1, 32)])
     + paths("resp-incr", CountingLoad<Increment>.self, shapes: [(1, 32)])
     + paths("resp-append", CountingLoad<Append>.self, shapes: [(1, 32)])
+    + paths("resp-script", CountingLoad<Script>.self, shapes: [(1, 32)])
 
 /// In a batch, each of 32 connections has a request in the same pass of the event loop.
 private func paths<Kind: Load & SendableMetatype>(
