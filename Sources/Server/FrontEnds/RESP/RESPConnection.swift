@@ -381,18 +381,8 @@ extension RESPConnection {
         intake = .suspended
         var later = plan
         (later.awaitsCensus, later.hasDatabases) = (false, true)
-        var request: RESPRequest? = .plan(later)
-        let resume: () -> Void = { [weak self] in if let request = request.take() { self?.resume(with: request) } }
-        let timeout = loop.assumeIsolated().scheduleTask(in: .milliseconds(RESPLimits.censusMillisecondsMax), resume)
-        let counted = requests.callback { (_: Void) in
-            timeout.cancel()
-            resume()
-        }
-        guard plan.needsStore, let store = requests.store else {
-            census.refresh { counted(()) }
-            return true
-        }
-        store.confirm(.linearizable, reads: 1) { _ in census.refresh { counted(()) } }
+        let request = RESPRequest.plan(later)
+        requests.refresh(census, confirmed: plan.needsStore, on: loop) { [weak self] in self?.resume(with: request) }
         return true
     }
 
