@@ -76,8 +76,13 @@ final class Group {
         let base = (seed >> 32) << 32
         reads = GroupReads(group: id, core: core, applied: applied, context: context, seed: base)
         snapshots = machine.snapshotStore.map { GroupSnapshots(store: $0, log: log, context: context, seed: base) }
-        // Commands are read again only at a start, and for a follower that is further behind than the log in memory.
-        if machine.frameKind == .command { log.file.limitCache(toBytes: 8 << 20) }
+        limitCache(as: core.role)
+    }
+
+    /// Consumers read old records at the leader. Other entries are read again only at a start, and for a follower that
+    /// is further behind than the log in memory.
+    private func limitCache(as role: Role) {
+        log.file.limitCache(toBytes: machine.frameKind != .records ? 8 << 20 : role == .leader ? nil : 2 << 20)
     }
 
     // MARK: the core's input
@@ -385,6 +390,7 @@ final class Group {
 
     private func note(_ softState: SoftState) {
         hasNewLeader = true
+        limitCache(as: softState.role)
         if softState.role == .candidate { HostCounters.add(to: context.counters.candidacies) }
         guard softState.role == .leader else { return }
         HostCounters.add(to: context.counters.leaderships)
