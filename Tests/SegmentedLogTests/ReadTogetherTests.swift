@@ -27,7 +27,7 @@ import Testing
                 let alone = try log.readOffsets(from: offset, belowOffset: .max, maxBytes: maxBytes)
                 let before = base.counters.reads
                 let together = try log.readOffsets(from: offset, belowOffset: .max, maxBytes: maxBytes, window: window)
-                #expect(!alone.isEmpty && together.bytes == alone.bytes && base.counters.reads == before)
+                #expect(!alone.isEmpty && FrameBatch(together).bytes == alone.bytes && base.counters.reads == before)
             }
         }
     }
@@ -41,7 +41,7 @@ import Testing
         model.truncate(from: 1)
         try log.truncate(from: 1)
         try log.append(model.grow(frames: 4, seed: 99), durability: .power)
-        let found = try log.readOffsets(from: 0, belowOffset: .max, maxBytes: 500, window: windows[0])
+        let found = FrameBatch(try log.readOffsets(from: 0, belowOffset: .max, maxBytes: 500, window: windows[0]))
         #expect(try found.bytes == log.readOffsets(from: 0, belowOffset: .max, maxBytes: 500).bytes)
         #expect(found.headers.allSatisfy { $0.term > logs[0].model.term })
     }

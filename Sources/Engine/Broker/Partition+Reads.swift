@@ -55,7 +55,7 @@ extension Partition {
             if base?.exists == true, try readBase(into: &found, below: end, manner) { return found }
             let frames = try log.readOffsets(
                 from: found.nextOffset, belowOffset: end, maxBytes: manner.maxBytes, window: window)
-            guard manner.mayExceed || Int(frames.firstHeader?.payloadCount ?? 0) <= manner.maxBytes else {
+            guard manner.mayExceed || frames.isEmpty || Int(frames[0].header.payloadCount) <= manner.maxBytes else {
                 if found.nextOffset > offset { found.recordCount = 0 }
                 return found
             }
@@ -75,15 +75,15 @@ extension Partition {
         }
     }
 
-    private func append(_ frames: FrameBatch, to found: inout FetchedBatches, from offset: UInt64, _ manner: ReadManner)
-        throws
-    {
+    private func append(
+        _ frames: [StoredFrame], to found: inout FetchedBatches, from offset: UInt64, _ manner: ReadManner
+    ) throws {
         let aborted = manner.isolation == .committed ? try aborted(in: frames) : []
         let hidden = HiddenBatches(aborted)
         var (records, hasGaps): (UInt64, Bool) = (0, found.nextOffset > offset)
-        found.bytes.reserveCapacity(frames.byteCount)
-        for (position, header) in frames.headers.enumerated() {
-            let batch = frames.payload(position)
+        found.bytes.reserveCapacity(frames.indices.reduce(0) { $0 + Int(frames[$1].header.payloadCount) })
+        for place in frames.indices {
+            let (header, batch) = (frames[place].header, frames[place].payload)
             let isHidden = hidden.contains(batch, at: header.baseOffset)
             if !isHidden || manner.keepsHoles { found.bytes.append(contentsOf: batch) }
             if isHidden { hasGaps = true } else { records += UInt64(header.recordCount) }

@@ -142,7 +142,7 @@ package struct ReadableLog: Sendable {
             guard next.advance(over: header) == nil else { return try body(.damage) }
             (end, reach) = (next, header.index)
             var frame = FrameBatch()
-            scanner.withFrame { frame.append(verified: header, frame: $0) }
+            scanner.frame(header).bytes.withUnsafeBytes { frame.append(verified: header, frame: $0) }
             try body(.entry(frame))
         }
     }

@@ -85,11 +85,9 @@ struct SegmentScanner {
         }
     }
 
-    /// Calls `body` with the encoded bytes of the frame that `next(atMost:)` returned last.
-    func withFrame(_ body: (UnsafeRawBufferPointer) -> Void) {
-        window.withUnsafeBytes {
-            body(UnsafeRawBufferPointer(rebasing: $0[Int(framePosition - windowStart)..<Int(position - windowStart)]))
-        }
+    /// The frame that `next(atMost:)` returned last.
+    func frame(_ header: FrameHeader) -> StoredFrame {
+        StoredFrame(header: header, bytes: window[Int(framePosition - windowStart)..<Int(position - windowStart)])
     }
 
     /// Makes the window hold `count` bytes from `position` on; false when the end comes first.

@@ -27,12 +27,12 @@ extension SegmentedLog {
                 return ReadPlan(state, segment, indexEntry)
             }
             guard let plan, through >= index else { return FrameBatch() }
-            var batch = FrameBatch()
-            _ = try collect(plan, into: &batch, maxBytes: maxBytes) { header in
+            var frames: [StoredFrame] = []
+            _ = try collect(plan, into: &frames, maxBytes: maxBytes) { header in
                 if header.index < index { return .skip }
                 return header.index <= through ? .take : .stop
             }
-            return batch
+            return FrameBatch(frames)
         }
     }
 
@@ -43,30 +43,31 @@ extension SegmentedLog {
     public func readOffsets(
         from offset: UInt64, belowOffset: UInt64, maxBytes: Int
     ) throws(SegmentedLogError) -> FrameBatch {
-        try readOffsets(from: offset, belowOffset: belowOffset, maxBytes: maxBytes, window: nil)
+        FrameBatch(try readOffsets(from: offset, belowOffset: belowOffset, maxBytes: maxBytes, window: nil))
     }
 
-    /// Like `readOffsets(from:belowOffset:maxBytes:)`, but begins with bytes that ``windows(for:bytesMax:)`` has read.
+    /// Like `readOffsets(from:belowOffset:maxBytes:)`, but without a copy of the frames.
+    /// - Parameter window: bytes that ``windows(for:bytesMax:)`` has read.
     package func readOffsets(
         from offset: UInt64, belowOffset: UInt64, maxBytes: Int, window: ReadWindow?
-    ) throws(SegmentedLogError) -> FrameBatch {
+    ) throws(SegmentedLogError) -> [StoredFrame] {
         try consistently { () throws(SegmentedLogError) in
-            var batch = FrameBatch()
+            var frames: [StoredFrame] = []
             var next = 0
-            while batch.isEmpty {
+            while frames.isEmpty {
                 let wanted = next
                 let plan = try state.withLock { state throws(SegmentedLogError) -> ReadPlan? in
                     try planOffsets(state, from: offset, belowOffset: belowOffset, segment: wanted)
                 }
                 guard let plan else { break }
-                let isDone = try collect(plan, into: &batch, maxBytes: maxBytes, window: window) { header in
+                let isDone = try collect(plan, into: &frames, maxBytes: maxBytes, window: window) { header in
                     if header.endOffset > belowOffset { return .stop }
                     return header.kind == .records && header.endOffset > offset ? .take : .skip
                 }
                 if isDone { break }
                 next = plan.segment + 1
             }
-            return batch
+            return frames
         }
     }
 
@@ -129,10 +130,10 @@ extension SegmentedLog {
         case take, skip, stop
     }
 
-    /// Walks a segment from the plan's start and collects what `choose` takes.
+    /// Walks a segment from the plan's start and collects what `choose` takes, in an empty list.
     /// - Returns: true when `choose`, `maxBytes` or a damaged frame ended it, false at the end of the segment.
     func collect(
-        _ plan: ReadPlan, into batch: inout FrameBatch, maxBytes: Int, window: ReadWindow? = nil,
+        _ plan: ReadPlan, into frames: inout [StoredFrame], maxBytes: Int, window: ReadWindow? = nil,
         from opened: (any File)? = nil, _ choose: (FrameHeader) -> Choice
     ) throws(SegmentedLogError) -> Bool {
         let file = if let opened { opened } else { try openFile(plan) }
@@ -140,10 +141,10 @@ extension SegmentedLog {
         if let window, window.path == plan.path, window.truncations == state.withLock({ $0.truncations }) {
             scanner.adopt(window.bytes, at: window.start)
         }
-        var index = plan.before
+        var (index, byteCount) = (plan.before, 0)
         while true {
             // The first frame is handed out whatever its size.
-            let capacity = batch.isEmpty ? Int.max : maxBytes - batch.byteCount
+            let capacity = frames.isEmpty ? Int.max : maxBytes - byteCount
             switch try scanner.next(atMost: capacity) {
             case .end:
                 return false
@@ -151,14 +152,14 @@ extension SegmentedLog {
                 return true
             case .bad(let reason, _):
                 distrust(plan)
-                if !batch.isEmpty { return true }
+                if !frames.isEmpty { return true }
                 throw SegmentedLogError(.corruption, reason, path: plan.path, offset: scanner.position)
             case .frame(let header):
                 if header.kind == .syncMarker { continue }
                 index += 1
                 guard header.index == index else {
                     distrust(plan)
-                    if !batch.isEmpty { return true }
+                    if !frames.isEmpty { return true }
                     throw SegmentedLogError(
                         .corruption, "index \(header.index) found instead of \(index)", path: plan.path,
                         offset: scanner.framePosition)
@@ -169,7 +170,8 @@ extension SegmentedLog {
                 case .stop:
                     return true
                 case .take:
-                    scanner.withFrame { batch.append(verified: header, frame: $0) }
+                    frames.append(scanner.frame(header))
+                    byteCount += header.frameByteCount
                 }
             }
         }
@@ -184,14 +186,12 @@ extension SegmentedLog {
 
     /// Repeats a read if the log was truncated or trimmed meanwhile. After a truncation even a successful read is
     /// discarded, because it may mix old and new frames. A failure on an unchanged log is thrown.
-    func consistently(
-        _ read: () throws(SegmentedLogError) -> FrameBatch
-    ) throws(SegmentedLogError) -> FrameBatch {
+    func consistently<Value>(_ read: () throws(SegmentedLogError) -> Value) throws(SegmentedLogError) -> Value {
         while true {
             let before = state.withLock { ($0.truncations, $0.segments[0].head) }
             do throws(SegmentedLogError) {
-                let batch = try read()
-                if state.withLock({ $0.truncations }) == before.0 { return batch }
+                let value = try read()
+                if state.withLock({ $0.truncations }) == before.0 { return value }
             } catch {
                 let after = state.withLock { ($0.truncations, $0.segments[0].head) }
                 // Each retry needs another change of the log, so the loop ends.

@@ -12,14 +12,14 @@ extension SegmentedLog {
         next: UInt64, byteCount: Int
     ) {
         var (next, byteCount) = (index, 0)
-        _ = try consistently { () throws(SegmentedLogError) in
+        try consistently { () throws(SegmentedLogError) in
             let (plan, synced) = try state.withLock { state throws(SegmentedLogError) in
                 (try planScrub(state, from: index, through: through), state.durablePosition)
             }
             let tail = plan.file.map { DeviceFile.Tail(of: $0, synced: synced, written: $0.written(of: plan.end)) }
             let file = try openOnDevice(plan.path, tail: tail)
-            // `collect` throws for any damage as long as its batch is empty, so keep the batch empty.
-            var nothing = FrameBatch()
+            // `collect` throws for any damage as long as it has taken nothing.
+            var nothing: [StoredFrame] = []
             (next, byteCount) = (max(index, plan.before + 1), 0)
             _ = try collect(plan, into: &nothing, maxBytes: bytesMax, from: file) { header in
                 guard header.index >= index else { return .skip }
@@ -30,7 +30,6 @@ extension SegmentedLog {
             guard byteCount > 0 || next > through else {
                 throw SegmentedLogError(.corruption, "entry \(next) is not in its segment", path: plan.path)
             }
-            return nothing
         }
         return (next, byteCount)
     }

@@ -102,15 +102,16 @@ struct CleaningPass {
     private mutating func mapKeys() throws(SegmentedLogError) {
         let frames = try readLog(from: mapped.upperBound, below: round.goal.end)
         let hidden = try hiddenBatches(in: frames)
-        for (place, header) in frames.headers.enumerated() {
+        for frame in frames {
+            let header = frame.header
             let isFull =
                 map.count + Int(header.recordCount) > limits.keysMax
                 || header.endOffset - mapped.lowerBound > limits.offsetsMax
             if isFull, !mapped.isEmpty { return isMapping = false }
             let first = mapped.upperBound
             // Markers and aborted batches stay out of the map, so they replace no record and are not copied.
-            if !hidden.contains(frames.payload(place), at: header.baseOffset) {
-                mapKeys(of: frames.payload(place), from: first)
+            if !hidden.contains(frame.payload, at: header.baseOffset) {
+                mapKeys(of: frame.payload, from: first)
             }
             if terms.last?.term != header.term { terms.append(.init(term: header.term, offset: header.baseOffset)) }
             mapped = mapped.lowerBound..<header.endOffset
@@ -124,7 +125,7 @@ struct CleaningPass {
         charge(records)
     }
 
-    private func hiddenBatches(in frames: FrameBatch) throws(SegmentedLogError) -> HiddenBatches {
+    private func hiddenBatches(in frames: [StoredFrame]) throws(SegmentedLogError) -> HiddenBatches {
         do {
             // After a restart or a snapshot, a round may be due before the markers of its records are applied.
             guard try partition.readOffsets().stableOffset >= round.goal.end else {
@@ -140,9 +141,10 @@ struct CleaningPass {
         // The copy of the base's last file may be full already. Otherwise that file could grow in every pass.
         if output?.writer.byteCount ?? 0 >= limits.fileBytes { return try commit() }
         let frames = try readLog(from: offset, below: mapped.upperBound)
-        for (place, header) in frames.headers.enumerated() {
+        for frame in frames {
+            let header = frame.header
             if map.firstNewest(in: header.baseOffset..<header.endOffset) != nil {
-                guard let batch = SparseBatch(firstOf: frames.payload(place)),
+                guard let batch = SparseBatch(firstOf: frame.payload),
                     batch.offsets == header.baseOffset..<header.endOffset
                 else { throw BaseFile.damage("entry \(header.index) holds no record batch", partition.log.path) }
                 try write(cleaned(batch))
@@ -152,13 +154,13 @@ struct CleaningPass {
         }
     }
 
-    private mutating func readLog(from offset: UInt64, below end: UInt64) throws(SegmentedLogError) -> FrameBatch {
+    private mutating func readLog(from offset: UInt64, below end: UInt64) throws(SegmentedLogError) -> [StoredFrame] {
         let frames = try partition.log.readOffsets(
-            from: offset, belowOffset: end, maxBytes: min(Self.readBytes, limits.stepBytes))
+            from: offset, belowOffset: end, maxBytes: min(Self.readBytes, limits.stepBytes), window: nil)
         guard !frames.isEmpty else {
             throw SegmentedLogError(.outOfRange, "no batch ends between \(offset) and \(end)", path: partition.log.path)
         }
-        count(read: frames.byteCount)
+        count(read: frames.reduce(0) { $0 + $1.header.frameByteCount })
         return frames
     }
 

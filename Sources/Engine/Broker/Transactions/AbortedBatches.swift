@@ -30,9 +30,9 @@ struct HiddenBatches {
 extension Partition {
     /// The aborted transactions among frames that end before the stable offset, by first offset. Blocks.
     /// - Throws: a `SegmentedLogError` or a `RequestError`.
-    func aborted(in frames: FrameBatch) throws -> [AbortedTransaction] {
-        guard let first = frames.firstHeader, let last = frames.lastHeader,
-            (0..<frames.count).contains(where: { BatchRole(of: frames.payload($0)) != .plain })
+    func aborted(in frames: [StoredFrame]) throws -> [AbortedTransaction] {
+        guard let first = frames.first?.header, let last = frames.last?.header,
+            frames.contains(where: { BatchRole(of: $0.payload) != .plain })
         else { return [] }
         let offsets = first.baseOffset..<last.endOffset
         var (aborted, listedFrom) = try withTransactions { ($0.aborted(in: offsets), $0.abortsStart) }
