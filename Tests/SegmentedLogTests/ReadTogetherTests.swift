@@ -32,6 +32,22 @@ import Testing
         }
     }
 
+    @Test(arguments: [0, 500_000, 1_000_000, 1_300_000]) func noLargeFrameIsReadInVain(maxBytes: Int) throws {
+        let disk = SimulatedFileSystem(seed: 1)
+        let log = try SegmentedLog.open(directory: "log", fileSystem: disk, options: SegmentedLog.Options())
+        for index in 1...6 as ClosedRange<UInt64> {
+            var batch = FrameBatch()
+            batch.append(
+                kind: .records, index: index, term: 1, baseOffset: index - 1, recordCount: 1,
+                payload: [UInt8](repeating: UInt8(index), count: 400_000))
+            try log.append(batch, durability: .power)
+        }
+        let before = disk.counters.bytesRead
+        let found = try log.readOffsets(from: 1, belowOffset: .max, maxBytes: maxBytes)
+        #expect(found.firstIndex == 2 && found.count == max(1, maxBytes / 400_000))
+        #expect(disk.counters.bytesRead - before < found.byteCount + 40_000)
+    }
+
     @Test func aWindowIsVoidAfterATruncation() throws {
         let logs = try logs(HookedFileSystem(SimulatedFileSystem(seed: 1), batchesGain: true))
         let reads = logs.map { SegmentedLog.OffsetRead($0.log, from: 0, maxBytes: 500) }

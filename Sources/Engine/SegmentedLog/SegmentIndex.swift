@@ -67,6 +67,9 @@ struct SegmentIndex: Hashable, Sendable {
         lastEntry { head.lastIndex + UInt64($0.index) <= index }
     }
 
+    /// The last entry that begins at or before a file position.
+    func lastEntry(upToPosition position: UInt64) -> Entry? { lastEntry { UInt64($0.position) <= position } }
+
     /// The last entry whose base offset is at or below an offset.
     func lastEntry(upToOffset offset: UInt64) -> Entry? {
         lastEntry { head.nextOffset + UInt64($0.offset) <= offset }

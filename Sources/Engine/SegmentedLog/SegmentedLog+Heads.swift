@@ -39,7 +39,7 @@ extension SegmentedLog {
         while true {
             let from = next
             let plan = try state.withLock { state throws(SegmentedLogError) -> ReadPlan? in
-                try planOffsets(state, from: from, belowOffset: belowOffset, segment: 0)
+                try planOffsets(state, from: from, belowOffset: belowOffset, segment: 0, maxBytes: 0)
             }
             guard let plan else { return }
             var scanner = SegmentScanner(

@@ -57,7 +57,7 @@ extension SegmentedLog {
             while frames.isEmpty {
                 let wanted = next
                 let plan = try state.withLock { state throws(SegmentedLogError) -> ReadPlan? in
-                    try planOffsets(state, from: offset, belowOffset: belowOffset, segment: wanted)
+                    try planOffsets(state, from: offset, belowOffset: belowOffset, segment: wanted, maxBytes: maxBytes)
                 }
                 guard let plan else { break }
                 let isDone = try collect(plan, into: &frames, maxBytes: maxBytes, window: window) { header in
@@ -72,7 +72,7 @@ extension SegmentedLog {
     }
 
     func planOffsets(
-        _ state: SegmentList, from offset: UInt64, belowOffset: UInt64, segment wanted: Int
+        _ state: SegmentList, from offset: UInt64, belowOffset: UInt64, segment wanted: Int, maxBytes: Int
     ) throws(SegmentedLogError) -> ReadPlan? {
         try state.checkHealth()
         guard offset < min(belowOffset, state.end.nextOffset) else { return nil }
@@ -84,7 +84,9 @@ extension SegmentedLog {
         }
         let segment = max(wanted, state.segmentPosition(offset: offset))
         guard segment < state.segments.count else { return nil }
-        return ReadPlan(state, segment, state.segments[segment].index.lastEntry(upToOffset: offset))
+        var plan = ReadPlan(state, segment, state.segments[segment].index.lastEntry(upToOffset: offset))
+        plan.windowBytes = windowBytes(for: maxBytes, from: plan.start, in: state.segments[segment])
+        return plan
     }
 
     /// The header of an entry, nil when the log does not hold it.
@@ -104,6 +106,8 @@ extension SegmentedLog {
         var end: UInt64
         /// The index before the first entry at or after `start`.
         var before: UInt64
+        /// How much to read at once, if the index has told that.
+        var windowBytes: Int?
 
         init(_ state: SegmentList, _ position: Int, _ indexEntry: SegmentIndex.Entry?) {
             let segment = state.segments[position]
@@ -126,6 +130,17 @@ extension SegmentedLog {
         max(min(max(maxBytes, 0), windowBytesMax) + options.indexIntervalBytes, windowBytesMin)
     }
 
+    /// Leaves out a large frame that ends beyond the window, but for its header. It would be read in vain.
+    private func windowBytes(for maxBytes: Int, from start: UInt64, in segment: borrowing Segment) -> Int {
+        let whole = windowBytes(for: maxBytes)
+        guard maxBytes <= windowBytesMax, start + UInt64(whole) < segment.byteCount,
+            let last = segment.index.lastEntry(upToPosition: start + UInt64(whole))
+        else { return whole }
+        // Each frame begins less than an interval after an entry.
+        let needed = Int(last.position) + options.indexIntervalBytes + FrameHeader.byteCount - Int(start)
+        return min(whole, max(needed, windowBytesMin))
+    }
+
     enum Choice {
         case take, skip, stop
     }
@@ -137,7 +152,8 @@ extension SegmentedLog {
         from opened: (any File)? = nil, _ choose: (FrameHeader) -> Choice
     ) throws(SegmentedLogError) -> Bool {
         let file = if let opened { opened } else { try openFile(plan) }
-        var scanner = SegmentScanner(file, from: plan.start, end: plan.end, windowBytes: windowBytes(for: maxBytes))
+        var scanner = SegmentScanner(
+            file, from: plan.start, end: plan.end, windowBytes: plan.windowBytes ?? windowBytes(for: maxBytes))
         if let window, window.path == plan.path, window.truncations == state.withLock({ $0.truncations }) {
             scanner.adopt(window.bytes, at: window.start)
         }

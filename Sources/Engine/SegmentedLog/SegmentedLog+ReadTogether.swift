@@ -44,11 +44,14 @@ extension SegmentedLog {
         var planned: [PlannedWindow] = []
         var bytes = 0
         for (place, read) in reads.enumerated() where bytes < bytesMax && planned.count < windowsMax {
-            let (plan, truncations) = read.log.state.withLock { state in
-                (try? read.log.planOffsets(state, from: read.offset, belowOffset: .max, segment: 0), state.truncations)
+            let (log, maxBytes) = (read.log, min(read.maxBytes, bytesMax - bytes))
+            let (plan, truncations) = log.state.withLock { state in
+                let plan = try? log.planOffsets(
+                    state, from: read.offset, belowOffset: .max, segment: 0, maxBytes: maxBytes)
+                return (plan, state.truncations)
             }
-            guard let plan, let file = try? plan.file?.flushed() ?? read.log.openFile(plan) else { continue }
-            let wanted = read.log.windowBytes(for: min(read.maxBytes, bytesMax - bytes))
+            guard let plan, let wanted = plan.windowBytes, let file = try? plan.file?.flushed() ?? log.openFile(plan)
+            else { continue }
             let count = Int(min(plan.end - plan.start, UInt64(wanted)))
             planned.append(PlannedWindow(place: place, file: file, count: count))
             windows[place] = ReadWindow(path: plan.path, start: plan.start, truncations: truncations)
