@@ -75,6 +75,24 @@ import Testing
         try await near.close()
     }
 
+    @Test func aFrameInPartsIsWholeWhereverTheSocketStops() async throws {
+        let (near, far) = try await Self.connect()
+        let socket = try await near.eventLoop.submit { try FrameSocket.beside(near) }.get()
+        let parts = (0..<41).map { Self.batch($0, $0.isMultiple(of: 2) ? 80 : 400_000) }
+        let frame = PeerFrames.frame(Array(parts.joined()), allocator: near.allocator)
+        let count = try socket.writeNow(parts: parts, byteCount: frame.readableBytes - 4)
+        try #require((1..<frame.readableBytes).contains(count), "nobody reads, so the socket takes only a part")
+        let received = Received()
+        let reader = Self.read(far, into: received)
+        defer { reader.stop() }
+        let rest = PeerFrames.rest(of: PeerBatch(Array(parts.joined())), after: count, allocator: near.allocator)
+        try await near.writeAndFlush(rest)
+        #expect(try await until { received.count == frame.readableBytes - 4 })
+        let isWhole = received.bytes.withLock { $0.elementsEqual(parts.joined()) }
+        #expect(isWhole)
+        try await near.close()
+    }
+
     @Test func controlIsInOrderAndBounded() async throws {
         let (near, far) = try await Self.connect()
         let lane = ControlLane(try await LaneWriter(near))

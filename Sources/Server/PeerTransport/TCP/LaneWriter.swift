@@ -45,13 +45,22 @@ struct LaneWriter: Sendable {
             }
             let count = try socket.write(frame, sent: 0, waits: false)
             if count == frame.count + FrameSocket.lengthBytes { return nil }
-            var rest = PeerFrames.frame(frame, allocator: channel.allocator)
-            rest.moveReaderIndex(forwardBy: count)
-            return rest
+            return PeerFrames.rest(of: PeerBatch(frame), after: count, allocator: channel.allocator)
         } catch {
             channel.close(promise: nil)
             return nil
         }
+    }
+
+    /// Like ``writeNow(_:)``, for a large batch. Without TLS, it copies only what the connection does not take.
+    func writeNow(large batch: PeerBatch) -> ByteBuffer? {
+        guard let socket, cipher == nil else { return encode(batch) }
+        guard let count = try? socket.writeNow(parts: batch.chunks, byteCount: batch.byteCount) else {
+            channel.close(promise: nil)
+            return nil
+        }
+        guard count < batch.byteCount + FrameSocket.lengthBytes else { return nil }
+        return PeerFrames.rest(of: batch, after: count, allocator: channel.allocator)
     }
 
     /// Ends the connection, even if another descriptor refers to it.
@@ -135,6 +144,8 @@ final class BulkLane: Sendable {
     private let waitingBytesMax: Int
     /// Bytes that the event loop has to write.
     private let waiting = Atomic<Int>(0)
+    /// The frames that the channel has got and not written yet. Only the event loop uses it.
+    private let queuedCount: Atomic<Int> = Atomic(0)
     private let droppedCount = Atomic<UInt64>(0)
 
     init(_ writer: LaneWriter, waitingBytesMax: Int = PeerLimits.waitingBytesMax(.bulk)) {
@@ -156,15 +167,24 @@ final class BulkLane: Sendable {
             guard let rest = writer.writeNow(batch.joined) else { return }
             return write(rest.readableBytes, batch.beginWaiting()) { rest }
         }
-        write(batch.byteCount, batch.beginWaiting()) { [writer] in writer.encode(batch) }
+        write(batch.byteCount, batch.beginWaiting()) { [self] in
+            let isNext = queuedCount.load(ordering: .relaxed) == 0 && writer.channel.isActive
+            return isNext ? writer.writeNow(large: batch) : writer.encode(batch)
+        }
     }
 
-    private func write(_ count: Int, _ share: PeerBacklog.Share?, _ frame: @escaping @Sendable () -> ByteBuffer) {
+    /// - Parameter frame: runs on the event loop, and returns the bytes that are left for the channel.
+    private func write(_ count: Int, _ share: PeerBacklog.Share?, _ frame: @escaping @Sendable () -> ByteBuffer?) {
         waiting.wrappingAdd(count, ordering: .relaxed)
         writer.channel.eventLoop.execute { [self] in
-            let frame = frame()
+            guard let frame = frame() else {
+                waiting.wrappingSubtract(count, ordering: .releasing)
+                return
+            }
             share?.noteBuffer(bytes: frame.capacity)
+            queuedCount.add(1, ordering: .relaxed)
             writer.channel.writeAndFlush(frame).whenComplete { [self] _ in
+                queuedCount.subtract(1, ordering: .relaxed)
                 withExtendedLifetime(share) {}
                 waiting.wrappingSubtract(count, ordering: .releasing)
             }

@@ -14,6 +14,16 @@ enum PeerFrames {
         for chunk in batch.chunks { buffer.writeBytes(chunk) }
         return buffer
     }
+
+    /// The bytes of a frame behind the first `sent`, which include its length.
+    static func rest(of batch: PeerBatch, after sent: Int, allocator: ByteBufferAllocator) -> ByteBuffer {
+        var (buffer, skipped) = (allocator.buffer(capacity: batch.byteCount + 4 - sent), sent)
+        for chunk in [withUnsafeBytes(of: UInt32(batch.byteCount).littleEndian, Array.init)] + batch.chunks {
+            buffer.writeBytes(chunk.dropFirst(skipped))
+            skipped = max(0, skipped - chunk.count)
+        }
+        return buffer
+    }
 }
 
 /// Splits a byte stream into frames, and throws at a frame over the limit. Buffers only one unfinished frame, even if

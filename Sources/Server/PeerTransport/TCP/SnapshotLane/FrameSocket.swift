@@ -139,6 +139,22 @@ final class FrameSocket: Sendable {
         return max(count, 0)
     }
 
+    /// Like `write` without waiting, for a frame in parts.
+    func writeNow(parts: [[UInt8]], byteCount: Int) throws(Failure) -> Int {
+        let parts = [withUnsafeBytes(of: UInt32(byteCount).littleEndian, Array.init)] + parts
+        var done = 0
+        for place in stride(from: 0, to: parts.count, by: 2) {
+            let (one, other) = (parts[place], place + 1 < parts.count ? parts[place + 1] : [])
+            let flags = Int32(MSG_NOSIGNAL) | Int32(MSG_DONTWAIT) | (place + 2 < parts.count ? Int32(MSG_MORE) : 0)
+            // Unsafe: the kernel reads the bytes only during the call.
+            let count = one.withUnsafeBytes { one in other.withUnsafeBytes { send(one, $0, flags) } }
+            guard count >= 0 || errno == EINTR || errno == EAGAIN else { throw Failure("sendmsg", errno) }
+            done += max(count, 0)
+            if count < one.count + other.count { break }
+        }
+        return done
+    }
+
     private func send(_ head: UnsafeRawBufferPointer, _ body: UnsafeRawBufferPointer, _ flags: Int32) -> Int {
         var parts: InlineArray<2, iovec> = [
             iovec(iov_base: UnsafeMutableRawPointer(mutating: head.baseAddress), iov_len: head.count),
