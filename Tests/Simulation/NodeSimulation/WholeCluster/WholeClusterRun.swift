@@ -190,13 +190,18 @@ final class WholeClusterRun {
         // Answers that were on their way don't count.
         try run(for: SimulatedTime.second, supervise)
         var (waiting, nextLook) = (progress, world.now)
-        try run(for: Self.progressTime) {
+        func hasProgressed() throws -> Bool {
             _ = try supervise()
             guard world.now >= nextLook else { return false }
             nextLook = world.now + 250 * SimulatedTime.millisecond
             let now = progress
             waiting = waiting.filter { now[$0.key] ?? .max < $0.value + 3 }
             return waiting.isEmpty && !health.hasDoubts
+        }
+        try run(for: Self.progressTime, hasProgressed)
+        // Only a person can help then, and the nodes may still be waiting to ask.
+        if !waiting.isEmpty, !copies.groupsWithoutWholeReplica.isEmpty {
+            try run(for: Self.decisionTime, hasProgressed)
         }
         guard !waiting.isEmpty else { return true }
         let state = "\(site.describe(.keyValue)) | \(site.describe(.firstPartition))"
