@@ -62,6 +62,8 @@ final class HostContext {
         (otherMembers, voters) = (current.members.map(\.member.id).filter { $0 != member.id }, current.voters)
     }
 
+    func wasRemoved(_ id: NodeID) -> Bool { members.current.removed.contains { $0.id == id } }
+
     func member(_ id: NodeID?) -> Member? { id.flatMap { members.current.member($0)?.member } }
 
     /// See ``HostInbox/isDiskLow``.

@@ -54,7 +54,8 @@ final class RecoveryWatch: HostPart {
         // A replica that has lost its log's end looks the same, but has kept its term.
         guard group.core.term > 0 else { return true }
         let target = group.target(orElse: desired.target)
-        guard (target.voters + target.leaving).allSatisfy(liveness.isAlive) else { return true }
+        let holders = (target.voters + target.leaving).filter { !context.wasRemoved($0) }
+        guard holders.allSatisfy(liveness.isAlive) else { return true }
         return !group.core.voters.contains(member.id)
             && context.callbacks.leaderOf(group.id).map(liveness.isAlive) == true
     }

@@ -90,7 +90,7 @@ final class Repairs: HostPart {
             logEnd: closed.logEnd, isServing: false, isRecovering: false)
         let peers = closed.peers ?? context.otherMembers
         send(request, to: peers)
-        guard let remedy = self[id].dueRemedy(peers: peers, lastResort: closed.lastResort, now: now) else { return }
+        guard let remedy = dueRemedy(for: id, peers: peers, lastResort: closed.lastResort) else { return }
         let name = groups.outages.outage(of: id)?.name ?? context.callbacks.nameOfGroup(id)
         groups.advise(advise(remedy, for: name, "it stays closed"), about: id)
     }
@@ -196,7 +196,7 @@ final class Repairs: HostPart {
             } else if group.id == .controller {
                 self[group.id].dueRemedy(group.isDivergent ? .rebuild : .restart, now: now)
             } else {
-                self[group.id].dueRemedy(peers: peers, lastResort: .recover, now: now)
+                dueRemedy(for: group.id, peers: peers, lastResort: .recover)
             }
         var state = peers.isEmpty ? "it is damaged, and no other replica has it" : "it is damaged on this node"
         if remedy != nil, isWhole {
@@ -207,6 +207,12 @@ final class Repairs: HostPart {
         let name = context.callbacks.nameOfGroup(group.id)
         let advice = advise(remedy, for: name, state)
         if group.halt != nil, let damage = group.damage { group.setHalt(because: "\(damage); \(advice)") }
+    }
+
+    /// A group without a majority still lists a member that was removed. Nobody can start that one again.
+    private func dueRemedy(for id: GroupID, peers: [NodeID], lastResort: Remedy) -> Remedy? {
+        let left = peers.filter { !context.wasRemoved($0) || self[id].verdict(of: $0, now: now) != nil }
+        return self[id].dueRemedy(peers: left, lastResort: lastResort, now: now)
     }
 
     private func advise(_ remedy: Remedy, for name: String, _ state: String) -> String {
