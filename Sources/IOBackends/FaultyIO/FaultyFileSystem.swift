@@ -179,6 +179,10 @@ final class FaultyFile: File {
         try base.sync()
     }
 
+    func dropFromCache(_ range: Range<UInt64>) { base.dropFromCache(range) }
+    func isCached(_ range: Range<UInt64>) -> Bool { base.isCached(range) }
+    func bypassingCache() -> (any File)? { base.bypassingCache().map { FaultyFile($0, clock) } }
+
     func truncate(to size: UInt64) throws(FileIOError) {
         try clock.pass(.truncate, path)
         try base.truncate(to: size)

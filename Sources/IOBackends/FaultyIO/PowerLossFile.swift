@@ -70,6 +70,15 @@ final class PowerLossFile: File {
         try file.content.withLock { content throws(FileIOError) in try content.sync() }
     }
 
+    /// Large reads are to take the path of a cold disk.
+    func isCached(_ range: Range<UInt64>) -> Bool { false }
+
+    func bypassingCache() -> (any File)? {
+        // This handle keeps the count above 0 meanwhile, so the lock of the names is not needed.
+        file.addHandles(1)
+        return PowerLossFile(path: path, file: file, isReadOnly: isReadOnly, isDirect: true, owner: owner)
+    }
+
     func truncate(to size: UInt64) throws(FileIOError) {
         try checkChange(.truncate, end: (size, false))
         file.content.withLock { $0.truncate(to: size) }

@@ -28,8 +28,6 @@ package final class DeviceFile: File {
     private static let chunkBytes: Int = 1 << 20
     /// The same for a file that is being written. On ext4 and XFS, a write waits for a direct read of its file.
     private static let sharedChunkBytes: Int = 64 << 10
-    /// EINVAL and EOPNOTSUPP, with which Linux refuses direct I/O.
-    private static let refusals: [Int32] = [22, 95]
 
     private let file: any File
     private let fileSystem: any FileSystem
@@ -41,7 +39,7 @@ package final class DeviceFile: File {
         do throws(FileIOError) {
             file = try fileSystem.open(path, .read, .direct)
         } catch {
-            guard Self.refusals.contains(error.errno) else { throw error }
+            guard error.refusesDirectIO else { throw error }
             file = try fileSystem.open(path, .read, .buffered)
         }
     }
@@ -89,8 +87,7 @@ package final class DeviceFile: File {
             return try file.read(into: blocks, at: position)
         } catch {
             if error.reason == .device { return try file.read(into: blocks, at: position) }
-            // Some file systems accept direct I/O when a file is opened, and refuse each read.
-            guard Self.refusals.contains(error.errno) else { throw error }
+            guard error.refusesDirectIO else { throw error }
             return try fileSystem.open(path, .read, .buffered).read(into: blocks, at: position)
         }
     }

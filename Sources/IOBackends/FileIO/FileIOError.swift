@@ -60,6 +60,10 @@ public struct FileIOError: Error, Sendable, Hashable, CustomStringConvertible {
         "cannot \(operation.rawValue) \(path): \(detail)\(remedy)"
     }
 
+    /// Whether it is EINVAL or EOPNOTSUPP, with which Linux refuses direct I/O. Some file systems accept direct I/O
+    /// when a file is opened, and refuse each transfer.
+    package var refusesDirectIO: Bool { errno == 22 || errno == 95 }
+
     private var remedy: String {
         switch reason {
         case .notFound: "; check the path"

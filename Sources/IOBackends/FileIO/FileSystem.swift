@@ -100,6 +100,12 @@ public enum FileCaching: Sendable, Hashable {
 
     /// The alignment for direct I/O: the largest logical block size of today's devices.
     public static let alignmentBytes = 4096
+
+    /// The whole blocks that hold a range of a file.
+    package static func blocks(of range: Range<UInt64>) -> Range<UInt64> {
+        let block = UInt64(alignmentBytes)
+        return range.lowerBound / block * block..<(range.upperBound + block - 1) / block * block
+    }
 }
 
 /// How far one write has to get before it returns.
@@ -140,6 +146,14 @@ public protocol File: AnyObject, Sendable {
     /// that the device lacks, and changes no content.
     func dropFromCache(_ range: Range<UInt64>)
 
+    /// Whether the page cache holds the whole range, so that a read need not wait for the device. True if unknown.
+    func isCached(_ range: Range<UInt64>) -> Bool
+
+    /// Opens this file once more with ``FileCaching/direct``, whatever its name is by now. Both handles see the same
+    /// content, and a ``sync()`` of either covers the writes of both.
+    /// - Returns: nil if that is not possible now: use this handle.
+    func bypassingCache() -> (any File)?
+
     /// Sets the size; a longer file reads zeros in the new part. Not durable before ``sync()``.
     func truncate(to size: UInt64) throws(FileIOError)
 
@@ -178,6 +192,12 @@ extension File {
 
     /// By default, does nothing.
     public func dropFromCache(_ range: Range<UInt64>) {}
+
+    /// Returns true: by default, a backend can't tell.
+    public func isCached(_ range: Range<UInt64>) -> Bool { true }
+
+    /// Returns nil: by default, a backend has no second handle.
+    public func bypassingCache() -> (any File)? { nil }
 
     /// Returns nil: by default, a backend can't map files.
     public func map(at position: UInt64, count: Int, isFilledSoon: Bool) throws(FileIOError) -> (any FileMapping)? {

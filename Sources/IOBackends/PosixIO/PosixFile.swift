@@ -150,6 +150,34 @@ package final class PosixFile: File {
         _ = posix_fadvise(descriptor, off_t(clamping: range.lowerBound), off_t(range.count), POSIX_FADV_DONTNEED)
     }
 
+    package func isCached(_ range: Range<UInt64>) -> Bool {
+        guard !range.isEmpty else { return true }
+        let page = UInt64(getpagesize())
+        let start = range.lowerBound / page * page
+        let count = Int(range.upperBound - start)
+        // Unsafe: the mapping is never touched, and mincore(2) writes one byte for each of its pages.
+        guard let mapped = mmap(nil, count, PROT_READ, MAP_SHARED, descriptor, off_t(clamping: start)),
+            mapped != MAP_FAILED
+        else { return true }
+        defer { munmap(mapped, count) }
+        var pages = [UInt8](repeating: 0, count: (count + Int(page) - 1) / Int(page))
+        // The first page alone tells most cold ranges.
+        return [1, count].allSatisfy { count in
+            mincore(mapped, count, &pages) != 0 || pages[...((count - 1) / Int(page))].allSatisfy { $0 & 1 != 0 }
+        }
+    }
+
+    package func bypassingCache() -> (any File)? { openDirect() }
+
+    /// The flag belongs to the open file, so a copy of the descriptor would change it for all users of this one.
+    package func openDirect() -> PosixFile? {
+        // The last descriptors are for files that can't do without.
+        guard !DescriptorReserve.ofListeners.isReached else { return nil }
+        let other = open("/proc/self/fd/\(descriptor)", (isReadOnly ? O_RDONLY : O_RDWR) | O_CLOEXEC | directFlag)
+        guard other >= 0 else { return nil }
+        return PosixFile(descriptor: other, path: path, isReadOnly: isReadOnly, isDirect: true, kernel: kernel)
+    }
+
     private func synchronize(_ operation: FileIOError.Operation) throws(FileIOError) {
         _ = try retrying(operation, path) { fdatasync(descriptor) }
     }

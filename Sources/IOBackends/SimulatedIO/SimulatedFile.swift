@@ -152,6 +152,14 @@ final class SimulatedFile: File {
         }
     }
 
+    /// The simulated cache holds everything, but large reads are to take the path of a cold disk.
+    func isCached(_ range: Range<UInt64>) -> Bool { false }
+
+    func bypassingCache() -> (any File)? {
+        disk.state.withLock { if $0.epoch == epoch { $0.nodes[node].handles += 1 } }
+        return SimulatedFile(path: path, node: node, epoch: epoch, isReadOnly: isReadOnly, isDirect: true, disk: disk)
+    }
+
     func truncate(to size: UInt64) throws(FileIOError) {
         try use(.truncate, changes: true) { disk throws(FileIOError) in
             try disk.checkChange(.truncate, path)

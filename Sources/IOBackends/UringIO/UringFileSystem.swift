@@ -109,6 +109,8 @@ final class UringFile: File {
     func truncate(to size: UInt64) throws(FileIOError) { try base.truncate(to: size) }
     func startWriteback(at position: UInt64, count: Int) { base.startWriteback(at: position, count: count) }
     func dropFromCache(_ range: Range<UInt64>) { base.dropFromCache(range) }
+    func isCached(_ range: Range<UInt64>) -> Bool { base.isCached(range) }
+    func bypassingCache() -> (any File)? { base.openDirect().map { UringFile($0, single) } }
     func zeroFill(at position: UInt64, count: UInt64) throws(FileIOError) {
         try base.zeroFill(at: position, count: count)
     }
