@@ -26,6 +26,8 @@ struct SegmentTail: Sendable {
     private var access: Access
     /// Whether the file has bytes that only the journal makes durable.
     private(set) var isJournaled: Bool = false
+    /// The log's bytes in its last block, if the last write was direct. The next one then need not read them.
+    private(set) var lastBlock: [UInt8]?
     var listed: WriteBuffers = WriteBuffers()
 
     /// Describes a file of `fileEnd` bytes whose frames end at `end`.
@@ -80,9 +82,13 @@ struct SegmentTail: Sendable {
         assert(index ?? markedIndex >= markedIndex, "a sync marker covers less than an earlier one")
         markedIndex = index ?? markedIndex
         unsyncedMarker = unsynced
+        if lastBlock != nil { lastBlock = nil }
         filledEnd = max(filledEnd, end)
         fileEnd = max(fileEnd, filledEnd)
     }
+
+    /// Call it after ``noteWrite(upTo:marking:unsynced:)`` for a direct write.
+    mutating func keepLastBlock(of write: BlockWrite) { lastBlock = write.lastBlock }
 
     /// Gives back the space after the frames, which end at `end`. The next sync makes that durable.
     mutating func shrink(_ file: any File, to end: UInt64) throws(FileIOError) {

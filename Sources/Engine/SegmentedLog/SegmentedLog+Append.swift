@@ -15,10 +15,16 @@ extension SegmentedLog {
         try mutate { writer throws(SegmentedLogError) in
             let append = try begin(&writer, batch, durability)
             let file = activeFile
-            if !writer.store(append.markers, batch.bytes, at: append.start.position, in: file) {
+            let blocks = blockWrite(writer, append, batch)
+            if let blocks {
+                var operation = blocks.operation
+                operation.performAlone()
+                try onDisk { () throws(FileIOError) in try blocks.check(operation, orWriteTo: file) }
+            } else if !writer.store(append.markers, batch.bytes, at: append.start.position, in: file) {
                 try write(&writer, append, batch, to: file)
             }
-            try finish(&writer, append, batch)
+            if append.needsSync { try onDisk { () throws(FileIOError) in try file.sync() } }
+            finish(&writer, append, batch, writtenAs: blocks)
         }
     }
 
@@ -29,6 +35,8 @@ extension SegmentedLog {
         case durableWrite
         /// A durable write covers only its own bytes. If older ones are not durable yet, the whole file is synced.
         case writeAndSync
+        /// Like `writeAndSync`, but the write ends with a block, and bypasses the page cache if it can.
+        case directWriteAndSync
     }
 
     /// An append that has its space but is not written yet. It holds no reference, so a copy is cheap.
@@ -42,6 +50,9 @@ extension SegmentedLog {
 
         /// The durability of the write itself, apart from a following sync.
         var ownDurability: WriteDurability { completion == .durableWrite ? .power : .process }
+        var bypassesCache: Bool { completion == .directWriteAndSync }
+        /// Whether the file must be synced after the write.
+        var needsSync: Bool { completion == .writeAndSync || bypassesCache }
 
         /// Calls `body` with the buffers to write. They are valid only during the call.
         func withBuffers<Result>(
@@ -76,26 +87,30 @@ extension SegmentedLog {
             append.markers.append(
                 Self.marker(end: start.end, durableIndex: start.durableIndex, position: start.position))
         }
-        if durability == .power {
-            append.zeroCount = zerosAhead(writer, append.start, adding: append.markers.byteCount + batch.byteCount)
+        guard durability == .power else { return append }
+        let count = append.markers.byteCount + batch.byteCount
+        if bypassesCache(batch.byteCount) {
+            let end = append.start.position + UInt64(count)
+            append.completion = .directWriteAndSync
+            append.zeroCount = Int(FileCaching.blocks(of: end..<end).upperBound - end)
+        } else {
+            append.zeroCount = zerosAhead(writer, append.start, adding: count)
         }
         return append
     }
 
-    /// Completes an append after its write: syncs if needed, then makes the batch visible to readers.
-    func finish(_ writer: inout SegmentTail, _ append: BegunAppend, _ batch: FrameBatch) throws(SegmentedLogError) {
-        if append.completion == .writeAndSync {
-            try onDisk { () throws(FileIOError) in try activeFile.sync() }
-        }
+    /// Makes a batch visible to readers, after its write and the sync that it may need.
+    func finish(_ writer: inout SegmentTail, _ append: BegunAppend, _ batch: FrameBatch, writtenAs blocks: BlockWrite?) {
         let framesStart = append.start.position + UInt64(append.markers.byteCount)
         writer.noteWrite(
             upTo: framesStart + UInt64(batch.byteCount + append.zeroCount),
             marking: append.markers.isEmpty ? nil : append.start.durableIndex)
+        if let blocks { writer.keepLastBlock(of: blocks) }
         state.withLock {
             $0.publish(batch, at: framesStart, interval: options.indexIntervalBytes)
             if append.completion != .cachedWrite { $0.noteDurable(through: batch.lastIndex) }
         }
-        guard append.completion != .cachedWrite || writer.isJournaled else { return }
+        guard blocks == nil, append.completion != .cachedWrite || writer.isJournaled else { return }
         dropFromCache(behind: append.start.position..<framesStart + UInt64(batch.byteCount))
     }
 

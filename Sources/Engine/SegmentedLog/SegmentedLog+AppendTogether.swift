@@ -64,8 +64,15 @@ extension SegmentedLog {
     /// The most writes in one batch. Each holds its log's lock and some stack until the batch ends.
     private static let togetherMax = 64
 
+    /// The I/O of appends that go together. All writes are in flight at once, and then all syncs, so that the device
+    /// can serve many of them with one flush of its cache.
+    private struct Staged {
+        var writes: [FileOperation] = []
+        var syncs: [FileOperation] = []
+    }
+
     /// Appends to distinct logs and waits for all of them. One log's failure does not affect the others.
-    /// - Complexity: one submission for up to 64 logs, on a backend that takes batches.
+    /// - Complexity: two submissions for up to 64 logs or 8 MiB, on a backend that takes batches.
     public static func append(together appends: inout [LogAppend]) {
         for place in appends.indices { appends[place].failure = nil }
         defer { for place in appends.indices { appends[place].record = nil } }
@@ -74,11 +81,16 @@ extension SegmentedLog {
         }
         guard appends.indices.contains(where: { appends[$0].isPending }) else { return }
         guard appends.count > 1 else { return appends[0].performAlone() }
-        var operations: [FileOperation] = []
-        operations.reserveCapacity(min(appends.count, togetherMax))
-        for start in stride(from: 0, to: appends.count, by: togetherMax) {
-            operations.removeAll(keepingCapacity: true)
-            stage(&appends, start..<min(start + togetherMax, appends.count), &operations)
+        var start = 0
+        while start < appends.count {
+            var (end, bytes) = (start, 0)
+            while end < min(start + togetherMax, appends.count), bytes < directBytes.upperBound {
+                if appends[end].isPending { bytes += appends[end].batch.byteCount }
+                end += 1
+            }
+            var staged = Staged()
+            stage(&appends, start..<end, &staged)
+            start = end
         }
     }
 
@@ -122,7 +134,7 @@ extension SegmentedLog {
             try onDisk { () throws(FileIOError) in
                 try file.writeBehind(append.markers, batch.bytes, at: start.position)
             }
-            try finish(&writer, append, batch)
+            finish(&writer, append, batch, writtenAs: nil)
             return LogJournal.Record(
                 file: file,
                 written: start.position..<start.position + UInt64(append.markers.byteCount + batch.byteCount),
@@ -132,11 +144,10 @@ extension SegmentedLog {
 
     /// Begins the first append, recurses for the others, and finishes after the innermost call has written them all.
     /// The recursion keeps each log locked and its buffers valid. Only the logs' writer thread ever locks several logs.
-    private static func stage(
-        _ appends: inout [LogAppend], _ range: Range<Int>, _ operations: inout [FileOperation]
-    ) {
+    private static func stage(_ appends: inout [LogAppend], _ range: Range<Int>, _ staged: inout Staged) {
         guard let first = range.first else {
-            if !operations.isEmpty { appends[0].log.fileSystem.perform(&operations) }
+            if !staged.writes.isEmpty { appends[0].log.fileSystem.perform(&staged.writes) }
+            if !staged.syncs.isEmpty { appends[0].log.fileSystem.perform(&staged.syncs) }
             return
         }
         let (log, batch, durability) = (appends[first].log, appends[first].batch, appends[first].durability)
@@ -147,21 +158,28 @@ extension SegmentedLog {
                 try log.mutate { writer throws(SegmentedLogError) in
                     let append = try log.begin(&writer, batch, durability)
                     let file = try onDisk { () throws(FileIOError) in try log.activeFile.flushed() }
+                    let blocks = log.blockWrite(writer, append, batch)
                     isStaged = true
-                    let position = operations.count
+                    let (write, sync) = (staged.writes.count, staged.syncs.count)
+                    if append.needsSync { staged.syncs.append(FileOperation(file, .sync)) }
                     append.withBuffers(batch, &writer) { buffers in
-                        operations.append(
-                            FileOperation(
-                                file, .write(buffers, at: append.start.position, durability: append.ownDurability)))
-                        stage(&appends, rest, &operations)
+                        let start = append.start.position
+                        staged.writes.append(
+                            blocks?.operation
+                                ?? FileOperation(file, .write(buffers, at: start, durability: append.ownDurability)))
+                        stage(&appends, rest, &staged)
                     }
-                    _ = try onDisk { () throws(FileIOError) in try operations[position].get() }
-                    try log.finish(&writer, append, batch)
+                    try onDisk { () throws(FileIOError) in
+                        try blocks?.check(staged.writes[write], orWriteTo: file)
+                        if blocks == nil { _ = try staged.writes[write].get() }
+                        if append.needsSync { _ = try staged.syncs[sync].get() }
+                    }
+                    log.finish(&writer, append, batch, writtenAs: blocks)
                 }
             }
         } catch {
             appends[first].failure = error
         }
-        if !isStaged { stage(&appends, rest, &operations) }
+        if !isStaged { stage(&appends, rest, &staged) }
     }
 }

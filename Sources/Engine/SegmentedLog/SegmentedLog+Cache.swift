@@ -1,22 +1,46 @@
-// Frees the page cache behind the writer of a log whose older entries nobody is expected to read. A fresh page costs
-// more than the copy into it, and a freed one is used again at once.
+// Keeps a busy log out of the page cache. A fresh page costs more than the copy into it. So large appends bypass the
+// cache, and the pages of small ones are freed behind the writer, which uses them again at once.
+// See Docs/Decisions/0011-one-log-filled-ahead.md.
 import FileIO
 import Synchronization
 
 extension SegmentedLog {
-    /// Pages are freed in steps of this size. The kernel frees only whole folios, and none is larger.
-    private static let dropStepBytes: UInt64 = 2 << 20
+    /// Durable appends of these sizes bypass a limited cache. Smaller ones gain more from the journal and from zeros
+    /// written ahead. The upper bound limits the memory for their aligned copies.
+    package static let directBytes: ClosedRange<Int> = (64 << 10)...(8 << 20)
+    /// Pages are freed in steps of this size.
+    private static let dropStepBytes: UInt64 = 256 << 10
+    /// The kernel frees only whole folios, and none is larger.
+    private static let folioBytesMax: UInt64 = 2 << 20
 
-    /// From now on, durable appends leave only about the newest `count` bytes of their segment in the page cache.
-    /// With nil the kernel decides, as it does by default.
-    package func limitCache(toBytes count: UInt64?) { cachedBytes.store(count ?? .max, ordering: .relaxed) }
+    /// From now on, durable appends leave at most about the newest `count` bytes of their segment in the page cache.
+    /// By default the kernel decides.
+    package func limitCache(toBytes count: UInt64) { cachedBytes.store(count, ordering: .relaxed) }
 
-    /// Each step is freed once, so that a reader of older entries keeps what it has read ahead.
+    /// Whether a durable append of this size is written past the cache, if the file system can do that.
+    func bypassesCache(_ count: Int) -> Bool {
+        Self.directBytes.contains(count) && cachedBytes.load(ordering: .relaxed) != .max && !options.reservesSegments
+    }
+
+    /// Prepares the direct write of an append. With nil it must go through the cache, which then meets any error.
+    func blockWrite(_ writer: borrowing SegmentTail, _ append: BegunAppend, _ batch: FrameBatch) -> BlockWrite? {
+        guard append.bypassesCache, let file = try? activeFile.flushed(), let direct = file.bypassingCache() else {
+            return nil
+        }
+        let start = append.start.position
+        let count = Int(start % UInt64(FileCaching.alignmentBytes))
+        guard let head = try? writer.lastBlock ?? file.read(count: count, at: start - UInt64(count)),
+            head.count == count
+        else { return nil }
+        return BlockWrite(append.markers, batch.bytes, at: start, after: head, to: direct)
+    }
+
+    /// Older steps are not freed again, so that a reader of older entries keeps what it has read ahead.
     func dropFromCache(behind written: Range<UInt64>) {
         let (cached, step) = (cachedBytes.load(ordering: .relaxed), Self.dropStepBytes)
         guard written.upperBound > cached else { return }
         let start = (max(written.lowerBound, cached) - cached) / step * step
         let end = (written.upperBound - cached) / step * step
-        if start < end { activeFile.dropFromCache(start..<end) }
+        if start < end { activeFile.dropFromCache(start / Self.folioBytesMax * Self.folioBytesMax..<end) }
     }
 }

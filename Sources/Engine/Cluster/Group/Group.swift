@@ -76,13 +76,8 @@ final class Group {
         let base = (seed >> 32) << 32
         reads = GroupReads(group: id, core: core, applied: applied, context: context, seed: base)
         snapshots = machine.snapshotStore.map { GroupSnapshots(store: $0, log: log, context: context, seed: base) }
-        limitCache(as: core.role)
-    }
-
-    /// Consumers read old records at the leader. Other entries are read again only at a start, and for a follower that
-    /// is further behind than the log in memory.
-    private func limitCache(as role: Role) {
-        log.file.limitCache(toBytes: machine.frameKind != .records ? 8 << 20 : role == .leader ? nil : 2 << 20)
+        // Live consumers and followers are served from memory. A start reads the newest commands again.
+        log.file.limitCache(toBytes: machine.frameKind == .records ? 512 << 10 : 8 << 20)
     }
 
     // MARK: the core's input
@@ -390,7 +385,6 @@ final class Group {
 
     private func note(_ softState: SoftState) {
         hasNewLeader = true
-        limitCache(as: softState.role)
         if softState.role == .candidate { HostCounters.add(to: context.counters.candidacies) }
         guard softState.role == .leader else { return }
         HostCounters.add(to: context.counters.leaderships)
