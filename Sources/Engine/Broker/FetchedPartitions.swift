@@ -93,7 +93,7 @@ package struct FetchedPartitions: Sendable {
         var (places, reads): ([Int], [SegmentedLog.OffsetRead]) = ([], [])
         for (place, (source, position)) in zip(sources, positions).enumerated() {
             guard case .success(let local) = source, position.offset < local.end(for: isolation),
-                position.offset >= local.baseEnd
+                position.offset >= local.baseEnd, local.log.gainsFromBatches
             else { continue }
             places.append(place)
             reads.append(SegmentedLog.OffsetRead(local.log, from: position.offset, maxBytes: position.maxBytes))

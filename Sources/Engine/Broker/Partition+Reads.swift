@@ -5,6 +5,9 @@ import Records
 package import SegmentedLog
 
 extension Partition {
+    /// A read of this size gets a window, which may bypass the page cache.
+    static let largeBytesMin: Int = SegmentedLog.directReadBytesMin
+
     /// Reads committed batches from `offset` on, dense and without markers. The result's high watermark is the reader's
     /// end. Blocks on the disk.
     ///
@@ -53,6 +56,9 @@ extension Partition {
         if let error = lateness(at: offset, end: found.highWatermark) { throw error }
         do {
             if base?.exists == true, try readBase(into: &found, below: end, manner) { return found }
+            let read = SegmentedLog.OffsetRead(log, from: found.nextOffset, maxBytes: manner.maxBytes)
+            let isLarge = min(manner.maxBytes, log.sizeOfRead(from: found.nextOffset).allBytes) >= Self.largeBytesMin
+            let window = window ?? (isLarge ? SegmentedLog.windows(for: [read], bytesMax: .max)[0] : nil)
             let frames = try log.readOffsets(
                 from: found.nextOffset, belowOffset: end, maxBytes: manner.maxBytes, window: window)
             guard manner.mayExceed || frames.isEmpty || Int(frames[0].header.payloadCount) <= manner.maxBytes else {

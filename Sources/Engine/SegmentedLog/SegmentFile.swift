@@ -19,7 +19,8 @@ final class SegmentFile: File {
 
     /// The segment's path without its suffix.
     let stem: String
-    private let file: any File
+    /// The backend's own file, which an I/O batch needs. It lacks the waiting bytes.
+    let file: any File
     private let waiting: Mutex<Waiting> = Mutex(Waiting())
 
     init(_ file: any File, stem: String) { (self.file, self.stem) = (file, stem) }
@@ -48,7 +49,7 @@ final class SegmentFile: File {
     /// How many of the first `count` bytes are in the file, and don't wait here.
     func written(of count: UInt64) -> UInt64 { waiting.withLock { $0.bytes.isEmpty ? count : min(count, $0.position) } }
 
-    /// Writes the waiting bytes, and returns the backend's own file, which an I/O batch needs.
+    /// Writes the waiting bytes, and returns the backend's own file.
     func flushed() throws(FileIOError) -> any File {
         try flush()
         return file

@@ -20,7 +20,7 @@ struct SegmentScanner {
     /// Where the next frame begins.
     private(set) var position: UInt64
     private let windowBytes: Int
-    private var window: [UInt8] = []
+    private var window: ArraySlice<UInt8> = []
     private var windowStart: UInt64 = 0
     /// The position of the frame that was returned last.
     private(set) var framePosition: UInt64 = 0
@@ -34,7 +34,7 @@ struct SegmentScanner {
     }
 
     /// Takes bytes of the file that were read already.
-    mutating func adopt(_ bytes: [UInt8], at start: UInt64) { (window, windowStart) = (bytes, start) }
+    mutating func adopt(_ bytes: ArraySlice<UInt8>, at start: UInt64) { (window, windowStart) = (bytes, start) }
 
     /// Reads the frame at `position`. Advances only if it returns `.frame`.
     mutating func next(atMost bytesMax: Int = .max) throws(SegmentedLogError) -> Step {
@@ -87,7 +87,8 @@ struct SegmentScanner {
 
     /// The frame that `next(atMost:)` returned last.
     func frame(_ header: FrameHeader) -> StoredFrame {
-        StoredFrame(header: header, bytes: window[Int(framePosition - windowStart)..<Int(position - windowStart)])
+        let start = window.startIndex + Int(framePosition - windowStart)
+        return StoredFrame(header: header, bytes: window[start..<start + Int(position - framePosition)])
     }
 
     /// Makes the window hold `count` bytes from `position` on; false when the end comes first.
@@ -97,7 +98,7 @@ struct SegmentScanner {
         if position >= windowStart && position + UInt64(count) <= windowEnd { return true }
         let wanted = Int(min(end - position, UInt64(max(count, windowBytes))))
         let (file, position) = (file, position)
-        window = try onDisk { () throws(FileIOError) in try file.read(count: wanted, at: position) }
+        window = try onDisk { () throws(FileIOError) in try file.read(count: wanted, at: position) }[...]
         windowStart = position
         // A short read means that the file was truncated after its size was read.
         return window.count >= count

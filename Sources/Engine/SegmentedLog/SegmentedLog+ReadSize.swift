@@ -17,6 +17,11 @@ package struct ReadSize: Hashable, Sendable {
 }
 
 extension SegmentedLog {
+    /// The offset after the segment that holds `offset`. A read ends there at the latest.
+    package func endOfSegment(holding offset: UInt64) -> UInt64 {
+        state.withLock { $0.segments[$0.segmentPosition(offset: offset)].end.nextOffset }
+    }
+
     /// The size of a read without a limit. It is zero for an offset that the log does not hold.
     package func sizeOfRead(from offset: UInt64) -> ReadSize {
         state.withLock { state in

@@ -1,22 +1,24 @@
-// Begins reads of several logs with one I/O batch, so that a consumer of many partitions waits for the disk once.
+// Reads the windows with which consumers' reads begin. Those of several logs share one I/O batch, so that a consumer of
+// many partitions waits for the disk once. A large window that is not cached is read past the page cache: the device
+// then fills the very buffer in which the frames are verified.
 import FileIO
 import Synchronization
 
-/// The first bytes of a read by offset, which were read before it began.
+/// The first bytes of a read by offset, which were read before it began. They are not verified yet.
 package struct ReadWindow: Sendable {
     let path: String
     let start: UInt64
     /// The log's count of truncations before the bytes were read. The bytes are invalid once the count has changed.
     let truncations: UInt64
-    var bytes: [UInt8] = []
+    var bytes: ArraySlice<UInt8> = []
 }
 
 extension SegmentedLog {
     /// The arguments that a caller is about to pass to ``readOffsets(from:belowOffset:maxBytes:)``.
-    package struct OffsetRead {
+    package struct OffsetRead: Sendable {
         let log: SegmentedLog
         let offset: UInt64
-        let maxBytes: Int
+        package let maxBytes: Int
 
         package init(_ log: SegmentedLog, from offset: UInt64, maxBytes: Int) {
             (self.log, self.offset, self.maxBytes) = (log, offset, maxBytes)
@@ -26,21 +28,24 @@ extension SegmentedLog {
     private struct PlannedWindow {
         let place: Int
         let file: any File
-        let count: Int
+        let range: Range<UInt64>
+        let isDirect: Bool
     }
 
     /// The most reads in one batch, because each holds a descriptor and some stack until the batch ends. Further
     /// partitions are read one by one.
     private static let windowsMax: Int = 32
+    /// A smaller read of uncached bytes gains more from the kernel's read-ahead than from a direct read.
+    package static let directReadBytesMin: Int = 128 << 10
+
+    /// Whether the windows of several logs cost less together than one after another.
+    package var gainsFromBatches: Bool { fileSystem.batchesGain }
 
     /// Returns a window for each of the first reads, until they have `bytesMax` together, and nil for the others.
     ///
-    /// All are nil if the backend gains nothing from batches. It reports no error: the read itself does.
+    /// It reports no error: a read that lacks bytes asks the file again.
     package static func windows(for reads: [OffsetRead], bytesMax: Int) -> [ReadWindow?] {
         var windows = [ReadWindow?](repeating: nil, count: reads.count)
-        guard reads.count > 1, let fileSystem = reads.first?.log.fileSystem, fileSystem.batchesGain else {
-            return windows
-        }
         var planned: [PlannedWindow] = []
         var bytes = 0
         for (place, read) in reads.enumerated() where bytes < bytesMax && planned.count < windowsMax {
@@ -50,16 +55,23 @@ extension SegmentedLog {
                     state, from: read.offset, belowOffset: .max, segment: 0, maxBytes: maxBytes)
                 return (plan, state.truncations)
             }
-            guard let plan, let wanted = plan.windowBytes, let file = try? plan.file?.flushed() ?? log.openFile(plan)
-            else { continue }
-            let count = Int(min(plan.end - plan.start, UInt64(wanted)))
-            planned.append(PlannedWindow(place: place, file: file, count: count))
+            guard let plan, let window = log.planWindow(plan, place: place) else { continue }
+            planned.append(window)
             windows[place] = ReadWindow(path: plan.path, start: plan.start, truncations: truncations)
-            bytes += count
+            bytes += window.range.count
         }
         var operations: [FileOperation] = []
-        fill(&windows, planned[...], &operations, fileSystem)
+        if let first = reads.first { fill(&windows, planned[...], &operations, first.log.fileSystem) }
         return windows
+    }
+
+    private func planWindow(_ plan: ReadPlan, place: Int) -> PlannedWindow? {
+        guard let wanted = plan.windowBytes, let file = try? plan.file?.file ?? openFile(plan) else { return nil }
+        let end = min(plan.file?.written(of: plan.end) ?? plan.end, plan.start + UInt64(wanted))
+        guard plan.start < end else { return nil }
+        let range = plan.start..<end
+        let direct = range.count >= Self.directReadBytesMin && !file.isCached(range) ? file.bypassingCache() : nil
+        return PlannedWindow(place: place, file: direct ?? file, range: range, isDirect: direct != nil)
     }
 
     /// Recurses, so that every array's memory is valid while the innermost call reads into them all.
@@ -68,14 +80,22 @@ extension SegmentedLog {
         _ fileSystem: any FileSystem
     ) {
         guard let first = planned.first else { return fileSystem.perform(&operations) }
-        let start = windows[first.place]?.start ?? 0
-        let bytes = [UInt8](unsafeUninitializedCapacity: first.count) { buffer, count in
+        let range = first.isDirect ? FileCaching.blocks(of: first.range) : first.range
+        let alignment = first.isDirect ? FileCaching.alignmentBytes : 1
+        var found = 0..<0
+        // Unsafe: the slice covers only bytes that the read has filled.
+        let bytes = [UInt8](unsafeUninitializedCapacity: range.count + alignment - 1) { buffer, count in
+            let lead = -Int(bitPattern: buffer.baseAddress) & (alignment - 1)
+            let memory = UnsafeMutableRawBufferPointer(buffer)[lead..<lead + range.count]
             let position = operations.count
-            let memory = UnsafeMutableRawBufferPointer(rebasing: UnsafeMutableRawBufferPointer(buffer)[..<first.count])
-            operations.append(FileOperation(first.file, .read(into: memory, at: start)))
+            operations.append(
+                FileOperation(
+                    first.file, .read(into: UnsafeMutableRawBufferPointer(rebasing: memory), at: range.lowerBound)))
             fill(&windows, planned.dropFirst(), &operations, fileSystem)
-            count = (try? operations[position].get()) ?? 0
+            count = lead + ((try? operations[position].get()) ?? 0)
+            let start = lead + Int(first.range.lowerBound - range.lowerBound)
+            found = (start..<start + first.range.count).clamped(to: 0..<count)
         }
-        windows[first.place]?.bytes = bytes
+        windows[first.place]?.bytes = bytes[found]
     }
 }
