@@ -52,30 +52,46 @@ package struct FetchedPartitions: Sendable {
     private var isolation: Isolation = .uncommitted
     private var missCount: Int = 0
     private var traffic: [(counters: TopicCounters, records: UInt64, bytes: Int)] = []
+    /// Whether a read of ``Source/memory(maxBytes:)`` has given up. Its parts must not be used then.
+    private(set) var needsDisk: Bool = false
+    /// The reads that the consumer will ask for next.
+    private(set) var nextReads: [(place: ReadsAhead.Place, read: SegmentedLog.OffsetRead)] = []
+
+    /// Where a read looks for batches. `maxBytes` counts those of all partitions together.
+    enum Source {
+        /// It reads only the partitions' offsets.
+        case none
+        /// It never blocks, and gives up unless it finds all batches.
+        case memory(maxBytes: Int)
+        case disk(maxBytes: Int, ReadsAhead)
+    }
 
     package init(failing count: Int, with error: RequestError) {
         parts = Array(repeating: Part(term: nil, batches: .failure(error)), count: count)
     }
 
-    /// Blocks on the disk, unless `maxBytes` is nil: it then reads only the partitions' offsets.
     /// - Parameters:
+    ///   - pool: keeps the next batches of the partitions that were read to their end.
     ///   - confirmed: the partitions whose leader a majority has confirmed. Only these know their end.
     ///   - term: a partition's Raft term, which is ahead of its entries while its disk hangs.
     init(
-        reading sources: [Result<Partition, RequestError>], at positions: [FetchPosition], maxBytes: Int?,
-        isolation: Isolation, confirmed: Set<GroupID>, term: (GroupID) -> UInt64?,
+        reading sources: [Result<Partition, RequestError>], at positions: [FetchPosition], from origin: Source,
+        isolation: Isolation, confirmed: Set<GroupID>, pool: RecentBatchPool, term: (GroupID) -> UInt64?,
         damaged: (GroupID, SegmentedLogError) -> Void
     ) {
         self.isolation = isolation
-        var windows = maxBytes.map { Self.windows(sources, positions, isolation, bytesMax: $0) } ?? [:]
-        for (source, position) in zip(sources, positions) {
+        var windows = Self.windows(sources, positions, isolation, from: origin)
+        parts.reserveCapacity(positions.count)
+        marks.reserveCapacity(positions.count)
+        for (source, position) in zip(sources, positions) where !needsDisk {
             let window = windows.removeValue(forKey: parts.count)
             switch source {
             case .failure(let error): parts.append(Part(term: nil, batches: .failure(error)))
             case .success(let local):
                 marks.append((local, local.readableBytes(for: isolation)))
                 let batches = Result { () throws(RequestError) in
-                    let found = try read(local, at: position, budget: maxBytes, window, damaged)
+                    let found = try read(local, at: position, from: origin, window, damaged)
+                    if found.nextOffset >= found.end(for: isolation) { local.recent.follow(in: pool) }
                     guard confirmed.contains(local.group), local.isBeyondLog(position.offset) else { return found }
                     throw local.outside(position.offset, found)
                 }
@@ -84,51 +100,71 @@ package struct FetchedPartitions: Sendable {
         }
     }
 
-    /// Begins the reads of the partitions that have records, all at once.
+    /// Collects the windows that were read ahead. If the backend gains from it, reads the others all at once.
     /// - Returns: the windows by the place of their partitions.
     private static func windows(
         _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ isolation: Isolation,
-        bytesMax: Int
+        from origin: Source
     ) -> [Int: ReadWindow] {
-        var (places, reads): ([Int], [SegmentedLog.OffsetRead]) = ([], [])
-        for (place, (source, position)) in zip(sources, positions).enumerated() {
-            guard case .success(let local) = source, position.offset < local.end(for: isolation),
-                position.offset >= local.baseEnd, local.log.gainsFromBatches
-            else { continue }
-            places.append(place)
-            reads.append(SegmentedLog.OffsetRead(local.log, from: position.offset, maxBytes: position.maxBytes))
-        }
+        guard case .disk(var left, let ahead) = origin else { return [:] }
         var windows: [Int: ReadWindow] = [:]
-        for (place, window) in zip(places, SegmentedLog.windows(for: reads, bytesMax: bytesMax)) {
-            windows[place] = window
+        var (places, reads): ([Int], [SegmentedLog.OffsetRead]) = ([], [])
+        for (place, (source, position)) in zip(sources, positions).enumerated() where left > 0 {
+            guard case .success(let local) = source, position.offset < local.end(for: isolation),
+                position.offset >= local.baseEnd, !local.recent.holds(position.offset)
+            else { continue }
+            if let window = ahead.window(at: ReadsAhead.Place(group: local.group, offset: position.offset)) {
+                windows[place] = window
+                left -= max(position.maxBytes, 0)
+            } else if local.log.gainsFromBatches {
+                places.append(place)
+                reads.append(SegmentedLog.OffsetRead(local.log, from: position.offset, maxBytes: position.maxBytes))
+            }
         }
+        for (place, window) in zip(places, SegmentedLog.windows(for: reads, bytesMax: left)) { windows[place] = window }
         return windows
     }
 
-    /// - Parameter budget: the bytes of all partitions together.
     private mutating func read(
-        _ local: Partition, at position: FetchPosition, budget: Int?, _ window: ReadWindow?,
+        _ local: Partition, at position: FetchPosition, from origin: Source, _ window: ReadWindow?,
         _ damaged: (GroupID, SegmentedLogError) -> Void
     ) throws(RequestError) -> FetchedBatches {
         let offset = position.offset
-        guard let offsets = budget == nil ? local.knownOffsets : try local.readOffsets() else {
+        let known: PartitionOffsets? = if case .disk = origin { try local.readOffsets() } else { local.knownOffsets }
+        guard let offsets = known else {
+            if case .memory = origin { needsDisk = true }
             throw .unavailable("\(local.title) is reading its transactions; try again")
         }
         var found = try local.emptyBatches(at: offset, in: offsets)
         guard offset < found.end(for: isolation) else { return found }
-        if let budget, byteCount == 0 || byteCount < budget && missCount < Self.missesMax {
-            let limit = max(min(budget - byteCount, position.maxBytes), 0)
-            let manner = Partition.ReadManner(
-                maxBytes: limit, mayExceed: byteCount == 0, isolation: isolation, keepsHoles: true,
-                skipsMarkers: position.skipsMarkers)
+        func manner(budget: Int, mayExceed: Bool) -> Partition.ReadManner {
+            Partition.ReadManner(
+                maxBytes: max(min(budget - byteCount, position.maxBytes), 0), mayExceed: mayExceed,
+                isolation: isolation, keepsHoles: true, skipsMarkers: position.skipsMarkers)
+        }
+        switch origin {
+        case .memory(let budget):
+            let isRead = local.readRecent(into: &found, manner(budget: budget, mayExceed: false))
+            needsDisk = !isRead || found.nextOffset < found.end(for: isolation)
+            count(found, from: offset, of: local)
+        case .disk(let budget, _) where byteCount == 0 || byteCount < budget && missCount < Self.missesMax:
+            let manner = manner(budget: budget, mayExceed: byteCount == 0)
             found = try local.read(from: offset, manner, window: window) { damaged(local.group, $0) }
-            byteCount += found.bytes.count
-            heldBytes += found.bytes.capacity
-            traffic.append((local.counters, found.recordCount ?? found.nextOffset - offset, found.bytes.count))
-            if found.bytes.isEmpty { missCount += 1 }
+            count(found, from: offset, of: local)
+            if position.repeatsReadOf == nil, let next = local.readAhead(after: found, maxBytes: manner.maxBytes) {
+                nextReads.append(next)
+            }
+        case .disk, .none: break
         }
         if found.nextOffset < found.end(for: isolation) { isCut = true }
         return found
+    }
+
+    private mutating func count(_ found: FetchedBatches, from offset: UInt64, of local: Partition) {
+        byteCount += found.bytes.count
+        heldBytes += found.bytes.capacity
+        traffic.append((local.counters, found.recordCount ?? found.nextOffset - offset, found.bytes.count))
+        if found.bytes.isEmpty { missCount += 1 }
     }
 
     /// Adds the batches to their topics' metrics. A read that is dropped for a larger one does not count.

@@ -1,4 +1,4 @@
-// Reads a partition's batches from its base and its log. A read never passes the high watermark, and a read of
+// Reads a partition's batches from memory, its base or its log. A read never passes the high watermark, and a read of
 // committed records never passes the first open transaction. Reads block.
 package import Cluster
 import Records
@@ -15,10 +15,11 @@ extension Partition {
     /// Calls `damaged` if the read finds log damage.
     /// - Throws: `offsetOutOfRange`, or `storage` if the log can't be read.
     package func read(
-        from offset: UInt64, maxBytes: Int, isolation: Isolation, damaged: (SegmentedLogError) -> Void
+        from offset: UInt64, maxBytes: Int, isolation: Isolation, window: ReadWindow? = nil,
+        damaged: (SegmentedLogError) -> Void
     ) throws(RequestError) -> FetchedBatches {
         let manner = ReadManner(maxBytes: maxBytes, mayExceed: true, isolation: isolation, keepsHoles: false)
-        var found = try read(from: offset, manner, damaged: damaged)
+        var found = try read(from: offset, manner, window: window, damaged: damaged)
         counters.countConsumed(records: found.recordCount ?? found.nextOffset - offset, bytes: found.bytes.count)
         found.highWatermark = max(found.end(for: isolation), offset)
         return found
@@ -54,6 +55,7 @@ extension Partition {
         guard offset <= found.highWatermark else { throw outside(offset, found) }
         guard offset < end else { return found }
         if let error = lateness(at: offset, end: found.highWatermark) { throw error }
+        if readRecent(into: &found, manner) { return found }
         do {
             if base?.exists == true, try readBase(into: &found, below: end, manner) { return found }
             let read = SegmentedLog.OffsetRead(log, from: found.nextOffset, maxBytes: manner.maxBytes)
@@ -65,7 +67,9 @@ extension Partition {
                 if found.nextOffset > offset { found.recordCount = 0 }
                 return found
             }
-            try append(frames, to: &found, from: offset, manner)
+            let entries = frames.map(CommittedEntry.init)
+            let aborted = manner.isolation == .committed ? try aborted(in: entries) : []
+            append(entries, aborted, to: &found, from: offset, manner)
             assert(found.nextOffset <= end, "a read never passes the reader's end")
             return found
         } catch let error as SegmentedLogError {
@@ -81,10 +85,37 @@ extension Partition {
         }
     }
 
+    /// Reads the batches from `found.nextOffset` on, if they are in memory. It never blocks.
+    /// - Returns: false if the disk is needed, or if the first batch does not fit.
+    func readRecent(into found: inout FetchedBatches, _ manner: ReadManner) -> Bool {
+        let offset = found.nextOffset
+        guard recent.holds(offset), offset >= baseEnd, lateness(at: offset, end: found.highWatermark) == nil else {
+            return false
+        }
+        // A repeated read of the log must find the same batches.
+        let end = min(found.end(for: manner.isolation), log.endOfSegment(holding: offset))
+        guard let entries = recent.entries(from: offset, below: end, maxBytes: manner.maxBytes),
+            manner.mayExceed || entries[0].payload.count <= manner.maxBytes,
+            let aborted = manner.isolation == .committed ? listedAborts(in: entries) : []
+        else { return false }
+        append(entries, aborted, to: &found, from: offset, manner)
+        return true
+    }
+
+    /// The read that will follow one that has found these batches, if it is worth a read ahead.
+    func readAhead(after found: FetchedBatches, maxBytes: Int) -> (ReadsAhead.Place, SegmentedLog.OffsetRead)? {
+        let next = found.nextOffset
+        // Near the end of the log, the window would be outdated when its read comes.
+        guard maxBytes >= Self.largeBytesMin, !found.bytes.isEmpty, next >= baseEnd, !recent.holds(next),
+            log.sizeOfRead(from: next).allBytes >= maxBytes
+        else { return nil }
+        return (ReadsAhead.Place(group: group, offset: next), .init(log, from: next, maxBytes: maxBytes))
+    }
+
     private func append(
-        _ frames: [StoredFrame], to found: inout FetchedBatches, from offset: UInt64, _ manner: ReadManner
-    ) throws {
-        let aborted = manner.isolation == .committed ? try aborted(in: frames) : []
+        _ frames: [CommittedEntry], _ aborted: [AbortedTransaction], to found: inout FetchedBatches,
+        from offset: UInt64, _ manner: ReadManner
+    ) {
         let hidden = HiddenBatches(aborted)
         var (records, hasGaps): (UInt64, Bool) = (0, found.nextOffset > offset)
         found.bytes.reserveCapacity(frames.indices.reduce(0) { $0 + Int(frames[$1].header.payloadCount) })

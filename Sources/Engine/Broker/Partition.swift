@@ -19,6 +19,7 @@ package final class Partition: Sendable {
     let base: PartitionBase?
     /// Shared by all partitions of the topic.
     let counters: TopicCounters
+    let recent: RecentBatches = RecentBatches()
 
     private struct State {
         var highWatermark: UInt64

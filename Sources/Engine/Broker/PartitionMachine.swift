@@ -176,6 +176,7 @@ package final class PartitionMachine: StateMachine {
         }
         if !recordedTrims.isEmpty { carryOutTrims(through: entry.header) }
         let role = BatchRole(of: entry.payload)
+        partition.recent.append(entry)
         let isUnread = partition.append(entry.header, by: producer, as: role, time: time)
         if role.isMarker, markers[producer.id]?.index ?? .max <= entry.index { markers[producer.id] = nil }
         if producer.isIdempotent || role.isMarker {

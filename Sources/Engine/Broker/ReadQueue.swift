@@ -13,8 +13,10 @@ final class ReadQueue: Sendable {
     /// How long a large read may wait, in nanoseconds; front ends give a read more time than this. Then Kafka answers
     /// without records, and a stream reads again.
     static let waitMax: UInt64 = 3_000_000_000
-    /// While a read runs, it holds its bytes as read from the file, as frames, and as batches.
+    /// While a read runs, it holds its bytes as read from the file, as batches, and for a part as they are sent.
     private static let copies: Int = 3
+    /// The most bytes that a read copies on its caller's thread, which may be an event loop.
+    private static let immediateBytesMax: Int = 256 << 10
 
     /// What a read may use.
     struct Allowance {
@@ -67,6 +69,12 @@ final class ReadQueue: Sendable {
     /// - Parameter clock: monotonic nanoseconds.
     init(memory: MemoryBudget, blocking: any BlockingExecutor, clock: @escaping @Sendable () -> UInt64) {
         (self.memory, self.blocking, self.clock) = (memory, blocking, clock)
+    }
+
+    /// The allowance for a read of batches in memory, which needs no reader thread.
+    func immediateAllowance(maxBytes: Int) -> Allowance {
+        let limit = isShort ? MemoryBudget.smallBytesMax : min(affordableBytes, Self.immediateBytesMax)
+        return Allowance(maxBytes: min(maxBytes, limit), grant: nil, memory: memory)
     }
 
     /// Calls `body` once.

@@ -47,7 +47,14 @@ extension ReplicatedBroker {
         for (position, source) in zip(positions, sources) {
             if let group = doubt(source, at: position) { doubted.insert(group) }
         }
-        guard !doubted.isEmpty else { return read(sources, positions, maxBytes, isolation, confirmed: [], completion) }
+        guard !doubted.isEmpty else {
+            // A live consumer is served on its own thread.
+            let allowance = reads.immediateAllowance(maxBytes: maxBytes)
+            var fetched = collect(sources, positions, .memory(maxBytes: allowance.maxBytes), isolation, confirmed: [])
+            if fetched.needsDisk { return read(sources, positions, maxBytes, isolation, confirmed: [], completion) }
+            fetched.grant = allowance.keep(bytes: fetched.heldBytes)
+            return completion(fetched)
+        }
         inbox.confirm(doubted.sorted(), timeout: Self.confirmationTimeout) { [self] confirmed in
             let settled = positions.map { position in
                 let found = source(of: position)
@@ -93,19 +100,22 @@ extension ReplicatedBroker {
         }
     }
 
+    private func collect(
+        _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ origin: FetchedPartitions.Source,
+        _ isolation: Isolation, confirmed: Set<GroupID>
+    ) -> FetchedPartitions {
+        FetchedPartitions(
+            reading: sources, at: positions, from: origin, isolation: isolation, confirmed: confirmed, pool: recent,
+            term: { statuses.status(of: $0)?.term }
+        ) { group, damage in
+            inbox.post(.run { $0.noteDamage(of: group, "\(damage)") }, lane: .control)
+        }
+    }
+
     private func read(
         _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ maxBytes: Int,
         _ isolation: Isolation, confirmed: Set<GroupID>, _ completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
-        let (inbox, statuses) = (inbox, statuses)
-        let collect: @Sendable (_ maxBytes: Int?) -> FetchedPartitions = { maxBytes in
-            FetchedPartitions(
-                reading: sources, at: positions, maxBytes: maxBytes, isolation: isolation, confirmed: confirmed,
-                term: { statuses.status(of: $0)?.term }
-            ) { group, damage in
-                inbox.post(.run { $0.noteDamage(of: group, "\(damage)") }, lane: .control)
-            }
-        }
         var (needsDisk, size) = (false, ReadSize())
         for case (.success(let local), let position) in zip(sources, positions) {
             let end = local.knownOffsets.map { isolation == .committed ? $0.stableOffset : $0.highWatermark }
@@ -119,15 +129,18 @@ extension ReplicatedBroker {
                 firstBytes: max(size.firstBytes, least),
                 allBytes: size.allBytes + min(part.allBytes, max(position.maxBytes, 0)))
         }
-        guard needsDisk else { return completion(collect(nil)) }
-        reads.submit(size, maxBytes: min(maxBytes, BrokerLimits.fetchBytesMax)) { admission in
+        guard needsDisk else { return completion(collect(sources, positions, .none, isolation, confirmed: confirmed)) }
+        reads.submit(size, maxBytes: min(maxBytes, BrokerLimits.fetchBytesMax)) { [self] admission in
             switch admission {
             case .success(let allowance):
-                var fetched = collect(allowance.maxBytes)
+                let origin = FetchedPartitions.Source.disk(maxBytes: allowance.maxBytes, readsAhead)
+                var fetched = collect(sources, positions, origin, isolation, confirmed: confirmed)
                 fetched.grant = allowance.keep(bytes: fetched.heldBytes)
+                readsAhead.expect(fetched.nextReads, now: clock())
                 completion(fetched)
             // An answer without records slows the consumer down. An error would make it look for another leader.
-            case .failure(let error) where error == .noMemoryForReads: completion(collect(nil))
+            case .failure(let error) where error == .noMemoryForReads:
+                completion(collect(sources, positions, .none, isolation, confirmed: confirmed))
             case .failure(let error): completion(FetchedPartitions(failing: positions.count, with: error))
             }
         }

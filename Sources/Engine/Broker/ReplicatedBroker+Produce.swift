@@ -178,6 +178,8 @@ extension ReplicatedBroker {
     package func expireWaiting(now: UInt64) {
         inbox.memory.advance(.batches, to: now)
         reads.expire(now: now)
+        recent.expire(now: now)
+        readsAhead.expire(now: now)
     }
 
     /// Returns a reason to refuse a batch before it reaches the host. Nil also if a leader may still be found in time.

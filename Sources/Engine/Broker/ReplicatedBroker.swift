@@ -20,6 +20,8 @@ package final class ReplicatedBroker: BrokerService {
     let clock: @Sendable () -> UInt64
     package let decompression: DecompressionSlots
     let reads: ReadQueue
+    let recent: RecentBatchPool
+    let readsAhead: ReadsAhead
     let retention: Retention
     let cleaner: LogCleaner
     let intervalFlush: IntervalFlush
@@ -43,7 +45,7 @@ package final class ReplicatedBroker: BrokerService {
     package init(
         inbox: HostInbox, topics: TopicTable, controller: ControllerView, statuses: StatusTable, clusterID: String,
         members: MembershipTable, member: Member, disk: DiskWatermark, blocking: any BlockingExecutor,
-        cleaning: LogCleaner.Options, coordinators: any TransactionCoordinators,
+        readingAhead: any BlockingExecutor, cleaning: LogCleaner.Options, coordinators: any TransactionCoordinators,
         defaultBatchBytes: Int = BrokerLimits.batchBytesMax, defaultRetention: UInt64? = nil, wallClock: AgreedClock,
         clock: @escaping @Sendable () -> UInt64
     ) {
@@ -65,6 +67,8 @@ package final class ReplicatedBroker: BrokerService {
         intervalFlush = IntervalFlush(topics: topics, blocking: blocking)
         decompression = DecompressionSlots(memory: inbox.memory)
         reads = ReadQueue(memory: inbox.memory, blocking: blocking, clock: clock)
+        recent = RecentBatchPool(memory: inbox.memory)
+        readsAhead = ReadsAhead(memory: inbox.memory, blocking: readingAhead)
         producerIDs = ProducerIDs(inbox: inbox)
         transactionGate = TransactionGate(coordinators: coordinators, inbox: inbox)
         transactionWatch = TransactionWatch(
@@ -106,17 +110,22 @@ package final class ReplicatedBroker: BrokerService {
         _ completion: @escaping @Sendable (Result<FetchedBatches, RequestError>) -> Void
     ) {
         let (offset, bytes) = (position.offset, min(max(position.maxBytes, 1), BrokerLimits.fetchBytesMax))
-        let (reads, inbox) = (reads, inbox)
         // A function, so that only a read that waits allocates a closure.
         @Sendable func read() {
-            reads.submit(local.sizeOfRead(from: offset, isolation: isolation), maxBytes: bytes) { admission in
+            reads.submit(local.sizeOfRead(from: offset, isolation: isolation), maxBytes: bytes) { [self] admission in
                 do throws(RequestError) {
                     let allowance = try admission.get()
-                    var batches = try local.read(from: offset, maxBytes: allowance.maxBytes, isolation: isolation) {
-                        damage in
+                    let window = readsAhead.window(at: ReadsAhead.Place(group: local.group, offset: offset))
+                    var batches = try local.read(
+                        from: offset, maxBytes: allowance.maxBytes, isolation: isolation, window: window
+                    ) { damage in
                         inbox.post(.run { $0.noteDamage(of: local.group, "\(damage)") }, lane: .control)
                     }
                     batches.grant = allowance.keep(bytes: batches.bytes.capacity)
+                    if batches.nextOffset >= batches.highWatermark { local.recent.follow(in: recent) }
+                    if let next = local.readAhead(after: batches, maxBytes: allowance.maxBytes) {
+                        readsAhead.expect([next], now: clock())
+                    }
                     completion(.success(batches))
                 } catch {
                     completion(.failure(error))

@@ -50,7 +50,7 @@ package final class Node {
         package var history: Bool?
         /// The machine's Unix time in milliseconds. Only an ``AgreedClock`` reads it.
         package var wallClock: @Sendable () -> Int64 = WallClock.unixMilliseconds
-        /// Where reads run that walk many keys; nil: with all other reads.
+        /// Where reads run that walk many keys, or that read records ahead; nil: with all other reads.
         package var scanning: (any BlockingExecutor)?
         /// Where changes are matched with watches; nil: with reads.
         package var watchMatching: WatchHub.Matching?
@@ -175,7 +175,8 @@ package final class Node {
             {
                 (keyValue.store?.memory.unwrittenBytes ?? 0) + consumerGroups.unwrittenBytes
             },
-            blocking: blocking, cleaning: options.cleaning, coordinators: routes, defaultBatchBytes: options.batchBytes,
+            blocking: blocking, readingAhead: options.scanning ?? blocking,
+            cleaning: options.cleaning, coordinators: routes, defaultBatchBytes: options.batchBytes,
             defaultRetention: options.topicRetentionMs, wallClock: time, clock: clock)
         administration = ReplicatedAdministration(
             inbox: inbox, statuses: statuses, members: host.members, topics: topics, clusterID: cluster.id)

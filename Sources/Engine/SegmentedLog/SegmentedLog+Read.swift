@@ -154,7 +154,9 @@ extension SegmentedLog {
         let file = if let opened { opened } else { try openFile(plan) }
         var scanner = SegmentScanner(
             file, from: plan.start, end: plan.end, windowBytes: plan.windowBytes ?? windowBytes(for: maxBytes))
-        if let window, window.path == plan.path, window.truncations == state.withLock({ $0.truncations }) {
+        if let window, window.log === self, window.path == plan.path,
+            window.truncations == state.withLock({ $0.truncations })
+        {
             scanner.adopt(window.bytes, at: window.start)
         }
         var (index, byteCount) = (plan.before, 0)

@@ -6,6 +6,8 @@ import Synchronization
 
 /// The first bytes of a read by offset, which were read before it began. They are not verified yet.
 package struct ReadWindow: Sendable {
+    /// A rebuilt replica has the same paths, but other positions.
+    let log: SegmentedLog
     let path: String
     let start: UInt64
     /// The log's count of truncations before the bytes were read. The bytes are invalid once the count has changed.
@@ -57,7 +59,7 @@ extension SegmentedLog {
             }
             guard let plan, let window = log.planWindow(plan, place: place) else { continue }
             planned.append(window)
-            windows[place] = ReadWindow(path: plan.path, start: plan.start, truncations: truncations)
+            windows[place] = ReadWindow(log: log, path: plan.path, start: plan.start, truncations: truncations)
             bytes += window.range.count
         }
         var operations: [FileOperation] = []

@@ -36,7 +36,7 @@ package final class NodeRuntime: Sendable {
     package let inbox: HostInbox
     /// Reads partitions for clients, and keys that are not in memory.
     private let blocking = BlockingPool(name: "strata-read", threads: NodeRuntime.readThreads)
-    /// Runs the reads that walk many keys, so that point reads don't wait behind them.
+    /// Runs the reads that walk many keys or read records ahead, so that other reads don't wait behind them.
     private let scanning: BlockingPool = BlockingPool(name: "strata-scan", threads: NodeRuntime.readThreads)
     /// Matches changes of keys with watches.
     private let watching: BlockingPool = BlockingPool(name: "strata-watch", threads: 1)

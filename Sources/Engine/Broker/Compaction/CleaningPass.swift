@@ -131,7 +131,7 @@ struct CleaningPass {
             guard try partition.readOffsets().stableOffset >= round.goal.end else {
                 throw RequestError.unavailable("a transaction before offset \(round.goal.end) has not ended yet")
             }
-            return HiddenBatches(try partition.aborted(in: frames))
+            return HiddenBatches(try partition.aborted(in: frames.map(CommittedEntry.init)))
         } catch {
             throw error as? SegmentedLogError ?? SegmentedLogError(.outOfRange, "\(error)", path: partition.log.path)
         }

@@ -30,15 +30,32 @@ struct HiddenBatches {
 extension Partition {
     /// The aborted transactions among frames that end before the stable offset, by first offset. Blocks.
     /// - Throws: a `SegmentedLogError` or a `RequestError`.
-    func aborted(in frames: [StoredFrame]) throws -> [AbortedTransaction] {
-        guard let first = frames.first?.header, let last = frames.last?.header,
-            frames.contains(where: { BatchRole(of: $0.payload) != .plain })
-        else { return [] }
-        let offsets = first.baseOffset..<last.endOffset
+    func aborted(in frames: [CommittedEntry]) throws -> [AbortedTransaction] {
+        guard let offsets = Self.offsets(ifTransactional: frames) else { return [] }
         var (aborted, listedFrom) = try withTransactions { ($0.aborted(in: offsets), $0.abortsStart) }
         if offsets.lowerBound < listedFrom { aborted += try log.aborted(in: offsets, endingBefore: listedFrom) }
         return aborted.sorted { $0.firstOffset < $1.firstOffset }
     }
+
+    /// The same without blocking; nil if the log would have to be read.
+    func listedAborts(in frames: [CommittedEntry]) -> [AbortedTransaction]? {
+        guard let offsets = Self.offsets(ifTransactional: frames) else { return [] }
+        return withGrants { _, table in
+            guard let table, offsets.lowerBound >= table.abortsStart else { return nil }
+            return table.aborted(in: offsets).sorted { $0.firstOffset < $1.firstOffset }
+        }
+    }
+
+    private static func offsets(ifTransactional frames: [CommittedEntry]) -> Range<UInt64>? {
+        guard let first = frames.first?.header, let last = frames.last?.header,
+            frames.contains(where: { BatchRole(of: $0.payload) != .plain })
+        else { return nil }
+        return first.baseOffset..<last.endOffset
+    }
+}
+
+extension CommittedEntry {
+    init(_ frame: StoredFrame) { self.init(header: frame.header, payload: frame.payload) }
 }
 
 extension SegmentedLog {

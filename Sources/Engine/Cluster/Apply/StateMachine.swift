@@ -5,7 +5,7 @@ package import Raft
 package import SegmentedLog
 
 /// A committed entry on its way into a state machine.
-package struct CommittedEntry {
+package struct CommittedEntry: Sendable {
     /// The entry's log index.
     package var index: LogIndex
     /// The term of the leader that proposed it.
