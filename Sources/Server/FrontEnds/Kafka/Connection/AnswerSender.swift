@@ -23,7 +23,9 @@ protocol ChunkedAnswer: Sendable {
 
     /// A copy of the next bytes, up to the first that are missing.
     func chunk(bytesMax: Int) -> ByteBuffer
-    /// Moves past bytes of the last chunk.
+    /// The next bytes without a copy, if many of them lie together.
+    var span: ArraySlice<UInt8>? { get }
+    /// Moves past bytes of the last chunk or span.
     mutating func noteSent(_ count: Int)
     mutating func dropBytes()
     /// Gets the missing bytes, and calls `completion` on any thread.
@@ -73,16 +75,25 @@ final class AnswerSender {
         var isFull = false
         while flow.isFlushed, let isMissing = answer?.isMissing {
             if isMissing { return readAgain() }
+            stalledChecks = 0
+            if !isFull, let span = answer?.span, let sent = flow.sendAtOnce(span) {
+                noteSent(sent)
+                isFull = sent < span.count
+                continue
+            }
             guard let chunk = answer?.chunk(bytesMax: isFull ? Self.waitingBytes : chunkBytes) else { return }
             let sent = isFull ? nil : flow.sendAtOnce(chunk)
-            answer?.noteSent(sent ?? chunk.readableBytes)
-            if answer?.unsentBytes == 0 { answer = nil }
-            stalledChecks = 0
+            noteSent(sent ?? chunk.readableBytes)
             isFull = sent ?? .max < chunk.readableBytes
             if sent == nil { flow.send(chunk, isAwaited: true) }
         }
         if answer?.isOverdrawn == true { answer?.dropBytes() }
         watch()
+    }
+
+    private func noteSent(_ count: Int) {
+        answer?.noteSent(count)
+        if answer?.unsentBytes == 0 { answer = nil }
     }
 
     /// A power of two, as the capacity of a buffer is.

@@ -42,6 +42,8 @@ struct RepeatableAnswer: ChunkedAnswer {
 
     func chunk(bytesMax: Int) -> ByteBuffer { ByteBuffer(bytes: bytes?[sentBytes...].prefix(bytesMax) ?? []) }
 
+    var span: ArraySlice<UInt8>? { bytes?[sentBytes...] }
+
     mutating func noteSent(_ count: Int) { sentBytes += count }
 
     mutating func dropBytes() {

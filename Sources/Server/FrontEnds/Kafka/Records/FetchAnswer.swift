@@ -30,6 +30,9 @@ struct FetchAnswer: ChunkedAnswer {
     private static let limitBytesPerBatch: Int = 64
     private static let limitBytesPerRun: Int = 32 * 1024
 
+    /// A run with this many unsent bytes is sent from its own memory. For fewer, a copy costs less than a system call.
+    private static let spanBytesMin: Int = 64 * 1024
+
     /// Whole batches of one partition.
     private struct Run: Sendable {
         /// Where the batches belong in `frame`.
@@ -85,10 +88,17 @@ struct FetchAnswer: ChunkedAnswer {
         for run in runs {
             addFields(before: run.gap)
             guard chunk.readableBytes < size, let bytes = run.bytes else { return chunk }
+            if chunk.readableBytes > 0, run.byteCount - run.sentBytes >= Self.spanBytesMin { return chunk }
             chunk.writeBytes(bytes[run.sentBytes..<run.byteCount].prefix(size - chunk.readableBytes))
         }
         addFields(before: frame.writerIndex)
         return chunk
+    }
+
+    var span: ArraySlice<UInt8>? {
+        guard let run = runs.first, run.gap == frame.readerIndex, run.byteCount - run.sentBytes >= Self.spanBytesMin
+        else { return nil }
+        return run.bytes?[run.sentBytes..<run.byteCount]
     }
 
     mutating func noteSent(_ count: Int) {

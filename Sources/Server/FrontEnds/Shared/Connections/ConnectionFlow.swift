@@ -381,6 +381,9 @@ extension ConnectionFlow {
         direct.map(Unmanaged.passUnretained)?._withUnsafeGuaranteedRef { $0.sendAtOnce(bytes) }
     }
 
+    /// The same for bytes that are in no buffer of the channel's kind, which spares their copy.
+    package func sendAtOnce(_ bytes: ArraySlice<UInt8>) -> Int? { direct.map { bytes.withUnsafeBytes($0.sendAtOnce) } }
+
     package func flush() {
         context?.flush()
         guard openWrites > 0 else { return }

@@ -174,12 +174,12 @@ package final class SocketChannel: PolledChannel, @unchecked Sendable {
     package var isDrained: Bool { writes.isEmpty }
 
     /// Returns how many bytes the socket has taken. Write the others to the channel, which then meets any error.
-    package func sendAtOnce(_ bytes: borrowing ByteBuffer) -> Int {
+    package func sendAtOnce(_ bytes: borrowing ByteBuffer) -> Int { bytes.withUnsafeReadableBytes(sendAtOnce) }
+
+    /// Unsafe: the bytes are only read during the call, which does not block.
+    package func sendAtOnce(_ bytes: UnsafeRawBufferPointer) -> Int {
         guard writes.isEmpty, case .open = output, isActive else { return 0 }
-        // The buffer is only read during the call, which does not block.
-        let count = bytes.withUnsafeReadableBytes { [descriptor] in
-            Glibc.send(descriptor, $0.baseAddress, $0.count, CInt(MSG_NOSIGNAL))
-        }
+        let count = Glibc.send(descriptor, bytes.baseAddress, bytes.count, CInt(MSG_NOSIGNAL))
         guard count > 0 else { return 0 }
         meter?.countSent(bytes: count)
         return count
