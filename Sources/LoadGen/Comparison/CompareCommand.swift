@@ -41,6 +41,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             security: off, tls, full
             matrix: backends with allocators
             keys: what expiry, history and a large store cost
+            records: each way to write and read records, by gRPC and by Kafka's protocol
             commits A B: release builds of two commits
             runs A B: stored runs
             aa: two identical sides, to see this machine's noise

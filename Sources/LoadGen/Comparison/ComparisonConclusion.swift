@@ -77,7 +77,7 @@ extension ComparisonReport {
         let (all, doubt) = (sideRows, ComparisonChoice.doubt(in: sideRows, within: nil))
         let hasLoss = all.contains { $0.matters && $0.verdict == .worse }
         switch kind {
-        case .peers, .kafka, .keys, .runs: return findings
+        case .peers, .kafka, .keys, .records, .runs: return findings
         case .aa:
             let wrong = rows.filter(\.differs).map { "“\($0.row)”" }
             guard !wrong.isEmpty else { return findings + ["That is right, because these sides are equal."] }

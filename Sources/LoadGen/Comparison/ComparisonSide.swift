@@ -1,5 +1,6 @@
 // The sides of a comparison: a build of LoadGen, and the options that it gets.
 import LabKit
+import LabScenarios
 import LoadCore
 import UserInput
 
@@ -79,7 +80,7 @@ extension ComparisonSide {
 /// The subject of a comparison: the user's own sides (`run`, `programs`), or a preset.
 package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
     case run, backends, allocators, engines, transports, security, matrix, keys, commits, runs, aa, peers, kafka
-    case programs
+    case programs, records
 
     /// The sides of a comparison of option values, the baseline first. `aa` has two identical sides.
     package func sides(executable: String) -> [ComparisonSide] {
@@ -102,6 +103,11 @@ package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
         case .aa: return ["A", "A again"].map { ComparisonSide(name: $0, executable: executable) }
         // Each measurement of `keys` derives its own sides from this one.
         case .keys: return [ComparisonSide(name: "", executable: executable)]
+        case .records:
+            return [
+                ComparisonSide(name: "gRPC", executable: executable, options: [.wire(.grpc)]),
+                ComparisonSide(name: "Kafka", executable: executable, options: [.wire(.kafka)]),
+            ]
         case .run, .programs, .commits, .runs, .peers, .kafka: return []
         }
     }

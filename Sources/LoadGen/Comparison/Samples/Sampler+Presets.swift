@@ -20,6 +20,7 @@ extension Sampler {
         case .transports: workloads() + servers([.headlineOnly])
         case .security: workloads() + [suite("server,", Self.headline, [.headlineOnly])]
         case .keys: keyFeatures
+        case .records: recordLoads
         case .run, .programs, .runs, .peers, .kafka: []
         }
     }
@@ -32,6 +33,7 @@ extension Sampler {
         case .backends: ["skiplist", "kv_write", "cold reads", "catch-up", "many partitions"]
         case .allocators: ["skiplist", "kv_write", "small entries"]
         case .keys: ["expiry", "history"]
+        case .records: ["write 1 KiB", "write single records to 64", "read live", "read old 1 KiB"]
         case .engines, .transports, .security: ["ingest", "kv_write", "kv_read", "failover"]
         default: ["skiplist", "ingest", "kv_write", "failover"]
         }
