@@ -115,7 +115,7 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
     }
 
     @Test(arguments: [
-        ("backends", ["skiplist", "kv_write", "cold reads", "catch-up", "many partitions"]),
+        ("backends", ["skiplist", "bulk", "kv_write", "cold reads", "catch-up", "many partitions"]),
         ("allocators", ["skiplist", "kv_write", "small entries"]),
     ])
     func aQuickPresetHasTheLoadsThatItsOptionAffects(preset: String, names: [String]) throws {

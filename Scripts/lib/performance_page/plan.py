@@ -38,7 +38,7 @@ PARTITION_SIDES: str = " ".join(f"--side 'name={count} --partitions {count}'" fo
 PLAN: tuple[Measurement, ...] = (
     Measurement("stages", "stages-1", "run kv_write --clients 1 --duration 10", 15),
     Measurement("stages", "stages-64", "run kv_write --clients 64 --duration 10", 15),
-    single("backends", "compare backends --quick --rows '=ingest;=kv_write;cold reads;catch-up;many' --budget 420s",
+    single("backends", "compare backends --quick --rows '=bulk;=kv_write;cold reads;catch-up;many' --budget 420s",
            420),
     single("allocators", "compare allocators --quick --rows '=skiplist;=kv_write;entries' --blocks 14", 610),
     single("latency-keys", f"sweep kv_write --protocol resp --clients 512 --rates 2k,10k,20k,30k,40k {SWEEP}", 165),

@@ -67,8 +67,6 @@ struct LoadAdvice {
     fileprivate var reason: String? {
         guard let choice, choice.lead.verdict == .better else { return causes.first }
         switch (part.kind, choice.side, load.name) {
-        case (.backends, "uring", "cold reads"), (.backends, "uring", "catch-up"):
-            return "it hands many reads to the disk at once, while posix waits for each"
         case (.allocators, "arena", "skiplist"):
             return "it allocates and frees a memtable's memory all at once, not entry by entry"
         default: return causes.first

@@ -34,8 +34,8 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
             ])
         #expect(
             found.conclusion.hasPrefix(
-                "Use uring for pipelined reads that miss every cache: it is 2.5 times as fast as posix, because it "
-                    + "hands many reads to the disk at once, while posix waits for each. Use posix for a consumer "
+                "Use uring for pipelined reads that miss every cache: it is 2.5 times as fast as posix. "
+                    + "Use posix for a consumer "
                     + "that catches up from the disk: uring is 40 % slower. No clear choice was found for "))
         let advice = Dictionary(uniqueKeysWithValues: found.loadAdvice.map { ($0.load.name, $0.text) })
         let (reads, writes) = (try #require(advice["cold reads"]), try #require(advice["kv_write"]))

@@ -10,8 +10,9 @@ extension Sampler {
     var backendLoads: [Measurement] {
         [
             advised(
-                .ingest, for: "large batches of records", stage: "log",
-                "Each large append syncs its own file. io_uring submits a thread's waiting appends together."),
+                .produce, Self.bulk, name: "bulk", for: "large batches of records", stage: "log",
+                "Each large append is written past the page cache, and syncs its own file. io_uring has the writes "
+                    + "of all waiting logs in flight together, and then their syncs."),
             advised(
                 .keyWrite, for: "durable writes of keys", stage: "log",
                 "Keys have one log, and a single write and its sync are the same system calls under both backends."),
@@ -23,7 +24,7 @@ extension Sampler {
                 .backlog,
                 [.nodes(1), .partitions(64), .recordBytes(1024), .wire(.kafka), .connections(1), .coldPageCache],
                 name: "catch-up", for: "a consumer that catches up from the disk",
-                "io_uring reads the partitions of a Fetch at once, but these reads are large and few."),
+                "Both backends read ahead, past the page cache. io_uring reads the partitions of a Fetch at once."),
             // A node needs some seconds to make its journal. Until then, each log syncs its own file.
             advised(
                 .produce, [.partitions(64), .clients(256), .warmup(4)], name: "many partitions",

@@ -30,7 +30,7 @@ extension Sampler {
     static func mainRows(of kind: ComparisonKind) -> Set<String> {
         switch kind {
         case .aa: ["kv_write"]
-        case .backends: ["skiplist", "kv_write", "cold reads", "catch-up", "many partitions"]
+        case .backends: ["skiplist", "bulk", "kv_write", "cold reads", "catch-up", "many partitions"]
         case .allocators: ["skiplist", "kv_write", "small entries"]
         case .keys: ["expiry", "history"]
         case .records: ["write 1 KiB", "write single records to 64", "read live", "read old 1 KiB"]
