@@ -14,6 +14,8 @@ public struct DiskFloor: Codable, Hashable, Sendable {
     public var p50Seconds: Double
     /// The 99th percentile of the write times.
     public var p99Seconds: Double
+    /// The rate of large durable writes; nil if there was no space for them, and in runs of older versions.
+    package var bytesPerSecond: Double?
 
     /// The size of each write.
     public static let writeBytes = 4096
@@ -42,9 +44,24 @@ public struct DiskFloor: Codable, Hashable, Sendable {
             times.append(MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
         }
         let sample = Sample(times)
-        return DiskFloor(
+        var floor = DiskFloor(
             writes: writes, minimumSeconds: sample.minimum ?? 0, p50Seconds: sample.quantile(0.5) ?? 0,
             p99Seconds: sample.quantile(0.99) ?? 0)
+        floor.bytesPerSecond = overwriteRate(of: file)
+        return floor
+    }
+
+    /// The median rate of some durable writes of 4 MiB to one place, so that no fresh pages of the cache are timed.
+    /// The probe ends after half a second on a slow disk.
+    private static func overwriteRate(of file: Int32) -> Double? {
+        let (chunk, began) = ([UInt8](repeating: 0x5A, count: 4 << 20), MonotonicClock.now())
+        var rates: [Double] = []
+        while rates.count < 9, MonotonicClock.seconds(from: began, to: MonotonicClock.now()) < 0.5 {
+            let start = MonotonicClock.now()
+            guard pwrite(file, chunk, chunk.count, 0) == chunk.count, fdatasync(file) == 0 else { return nil }
+            rates.append(Double(chunk.count) / MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
+        }
+        return Sample(rates).median
     }
 
     /// The fastest of some durable writes to one block. They change no size, so they can be faster than any append.

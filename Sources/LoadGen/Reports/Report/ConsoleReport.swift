@@ -118,6 +118,7 @@ public enum ConsoleReport {
             text += "\nfloor: fdatasync 4 KiB min \(NumberText.milliseconds(floor.minimumSeconds)) "
             text += "p50 \(NumberText.milliseconds(floor.p50Seconds)) "
             text += "p99 \(NumberText.milliseconds(floor.p99Seconds)) ms"
+            if let rate = floor.bytesPerSecond { text += " · large writes \(NumberText.threeDigits(rate / 1e6)) MB/s" }
         }
         if let floors = report.machineFloors {
             text += "\nfloor: " + floors.facts.map { "\($0.name) \($0.text)" }.joined(separator: " · ")

@@ -144,7 +144,9 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         } else if let p99 = figure.p99Seconds {
             figure.note = "p99 \(milliseconds(p99)) per batch"
         }
-        figure.setFloor(copying: closed, copies: max(1, min(report.nodes, 3)), report)
+        let replicas = max(1, min(report.nodes, 3))
+        figure.setFloor(copying: closed, copies: replicas, report)
+        if let disk = report.floor?.bytesPerSecond { figure.setFloor(writing: closed, replicas: replicas, at: disk) }
         return figure
     }
 
@@ -193,6 +195,17 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         guard rate.isFinite else { return }
         (floor, floorUnit) = (rate, .perSecond)
         floorNote = copies == 1 ? "one memcpy" : "one memcpy for each of \(copies) replicas"
+    }
+
+    /// The rate at which the disk takes the payload, if that is lower. The servers share this one disk.
+    private mutating func setFloor(writing result: ScenarioResult, replicas: Int, at bytesPerSecond: Double) {
+        let rate = bytesPerSecond * result.operationsPerSecond / result.payloadBytesPerSecond / Double(replicas)
+        guard rate.isFinite else { return }
+        note = "\(NumberText.threeDigits(result.payloadBytesPerSecond / 1e6)) MB/s" + (note.isEmpty ? "" : ", " + note)
+        guard rate < floor ?? .infinity else { return }
+        (floor, floorUnit) = (rate, .perSecond)
+        floorNote = "\(NumberText.threeDigits(bytesPerSecond / 1e6)) MB/s of disk for "
+        floorNote += NumberText.counted(replicas, "replica")
     }
 
     private mutating func setFloor(syncs: Int, roundTrips: Int, _ report: RunReport) {

@@ -62,6 +62,9 @@ public enum PrometheusReport {
         text.sample("loadgen_disk_floor_seconds", identity + [("quantile", "0")], floor.minimumSeconds)
         text.sample("loadgen_disk_floor_seconds", identity + [("quantile", "0.5")], floor.p50Seconds)
         text.sample("loadgen_disk_floor_seconds", identity + [("quantile", "0.99")], floor.p99Seconds)
+        guard let rate = floor.bytesPerSecond else { return }
+        text.family("loadgen_disk_floor_bytes_per_second", .gauge, "The rate of large durable writes on the data disk.")
+        text.sample("loadgen_disk_floor_bytes_per_second", identity, rate)
     }
 
     private static func floors(_ floors: MachineFloors, _ identity: Labels, _ text: inout PrometheusText) {

@@ -270,6 +270,9 @@ public enum RunPage {
         if let floor = report.floor {
             let times = [floor.minimumSeconds, floor.p50Seconds, floor.p99Seconds].map(NumberText.milliseconds)
             facts.append(("4 KiB write and sync", "min \(times[0]), p50 \(times[1]), p99 \(times[2]) ms"))
+            if let rate = floor.bytesPerSecond {
+                facts.append(("large writes and sync", NumberText.threeDigits(rate / 1e6) + " MB/s"))
+            }
         }
         for (name, text) in report.machineFloors?.facts ?? [] { facts.append((name, text)) }
         facts += report.identity.labels.map { ($0.name, $0.value) }.filter { $0.0 != "host" }
