@@ -16,7 +16,15 @@ final class HookedFileSystem: FileSystem {
 
     let batchesGain: Bool
 
-    init(_ base: any FileSystem, batchesGain: Bool = false) {
+    enum DirectIO {
+        case absent
+        /// A file opens for it, but each transfer fails.
+        case refused
+    }
+    let directIO: DirectIO
+
+    init(_ base: any FileSystem, batchesGain: Bool = false, directIO: DirectIO = .absent) {
+        self.directIO = directIO
         self.base = base
         self.batchesGain = batchesGain
     }
@@ -54,8 +62,10 @@ final class HookedFileSystem: FileSystem {
 private final class HookedFile: File {
     private let base: any File
     private let owner: HookedFileSystem
+    private let isDirect: Bool
 
-    init(_ base: any File, _ owner: HookedFileSystem) {
+    init(_ base: any File, _ owner: HookedFileSystem, isDirect: Bool = false) {
+        self.isDirect = isDirect
         self.base = base
         self.owner = owner
     }
@@ -64,6 +74,7 @@ private final class HookedFile: File {
     func size() throws(FileIOError) -> UInt64 { try base.size() }
 
     func read(into buffer: UnsafeMutableRawBufferPointer, at position: UInt64) throws(FileIOError) -> Int {
+        try refuseIfDirect(.read)
         guard let hook = owner.takeHook() else { return try base.read(into: buffer, at: position) }
         let half = buffer.count / 2
         let first = try base.read(into: UnsafeMutableRawBufferPointer(rebasing: buffer[..<half]), at: position)
@@ -75,8 +86,15 @@ private final class HookedFile: File {
     func write(
         _ buffers: [UnsafeRawBufferPointer], at position: UInt64, durability: WriteDurability
     ) throws(FileIOError) {
+        try refuseIfDirect(.write)
         try base.write(buffers, at: position, durability: durability)
     }
+    private func refuseIfDirect(_ operation: FileIOError.Operation) throws(FileIOError) {
+        guard isDirect else { return }
+        throw FileIOError(operation: operation, path: path, reason: .other, errno: 22, detail: "Invalid argument")
+    }
+    func isCached(_ range: Range<UInt64>) -> Bool { false }
+    func bypassingCache() -> (any File)? { owner.directIO == .absent ? nil : HookedFile(base, owner, isDirect: true) }
     func sync() throws(FileIOError) { try base.sync() }
     func startWriteback(at position: UInt64, count: Int) {
         owner.writebacks.withLock { $0[path, default: []].append(position..<position + UInt64(count)) }

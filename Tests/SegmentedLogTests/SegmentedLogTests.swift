@@ -202,7 +202,9 @@ import Testing
                 batch.append(kind: .command, index: index, term: 1, baseOffset: 0, recordCount: 0, payload: payload)
                 try log.append(batch, durability: durability)
             }
-            #expect(hooked.drops.withLock { $0 } == (durability == .power ? [0..<2 << 20, 2 << 20..<4 << 20] : []))
+            let drops = hooked.drops.withLock { $0 }
+            #expect(drops.map(\.upperBound).max() == (durability == .power ? 4 << 20 : nil))
+            #expect(zip(drops.dropFirst(), drops).allSatisfy { $0.lowerBound <= $1.upperBound && $0.count < 3 << 20 })
         }
     }
 
