@@ -48,6 +48,17 @@ import Testing
         #expect(disk.counters.bytesRead - before < found.byteCount + 40_000)
     }
 
+    @Test func aWindowIsVoidInAnotherLogOfTheSameFolder() throws {
+        let disk = HookedFileSystem(SimulatedFileSystem(seed: 1))
+        let window = SegmentedLog.windows(for: [.init(try logs(disk)[0].log, from: 0, maxBytes: 500)], bytesMax: 1000)
+        try disk.removeTree("0")
+        let log = try SegmentedLog.open(directory: "0", fileSystem: disk, options: SegmentedLogTests.smallOptions())
+        var model = LogModel()
+        try log.append(model.grow(frames: 4, seed: 99), durability: .power)
+        let found = FrameBatch(try log.readOffsets(from: 0, belowOffset: .max, maxBytes: 500, window: window[0]))
+        #expect(try window[0] != nil && found.bytes == log.readOffsets(from: 0, belowOffset: .max, maxBytes: 500).bytes)
+    }
+
     @Test func aWindowIsVoidAfterATruncation() throws {
         let logs = try logs(HookedFileSystem(SimulatedFileSystem(seed: 1), batchesGain: true))
         let reads = logs.map { SegmentedLog.OffsetRead($0.log, from: 0, maxBytes: 500) }
