@@ -40,6 +40,8 @@ final class RecordLogWorkload: Sendable {
     private static let pauseSeconds = 0.05
     /// The maximum number of random bytes after a value's header.
     private static let fillerBytesMax = 200
+    /// One burst in this many has records of up to this size, so that its append bypasses the page cache.
+    private static let largeBursts: (oneIn: Int, fillerBytesMax: Int) = (32, 20_000)
     /// The keys of each compacted partition, and the share of tombstones among its records.
     private static let keys: Int = 2000
     private static let tombstonePercent: Int = 10
@@ -145,11 +147,13 @@ extension RecordLogWorkload {
                 var sequences = [UInt32](repeating: 0, count: Self.partitions)
                 while !isOver, !checker.withLock({ $0.isFull }) {
                     let partition = random.below(Self.partitions)
+                    let isLarge = random.chance(1, in: Self.largeBursts.oneIn)
+                    let filler = isLarge ? Self.largeBursts.fillerBytesMax : Self.fillerBytesMax
                     var burst: [Pending] = []
                     for _ in 0..<Self.recordsPerBurst {
                         let sequence = sequences[partition]
                         sequences[partition] += 1
-                        let bytes = RecordLogValue.encode(number, sequence, partition, &random, Self.fillerBytesMax)
+                        let bytes = RecordLogValue.encode(number, sequence, partition, &random, filler)
                         let update = nextUpdate(&random)
                         let record = RecordLogValue.record(bytes, update)
                         checker.withLock { $0.send(RecordLogValue.decode(record), update, to: partition) }
