@@ -124,10 +124,15 @@ HARDWARE static uint32_t hardware(uint32_t crc, const uint8_t *next, size_t coun
     uint64_t a = crc ^ 0xffffffffu;
     while (count >= 3 * LANE) {
         uint64_t b = 0, c = 0;
-        for (size_t i = 0; i < LANE; i += 8) {
-            a = CRC_WORD(a, load(next + i));
-            b = CRC_WORD(b, load(next + LANE + i));
-            c = CRC_WORD(c, load(next + 2 * LANE + i));
+        for (size_t line = 0; line < LANE; line += 64) {
+            // The processor does not foresee three streams in one page, and bytes from a device are in no cache.
+            // A prefetch never faults.
+            for (size_t i = 0; i < 3; i++) __builtin_prefetch((void *)((uintptr_t)next + 6 * LANE + 3 * line + 64 * i));
+            for (size_t i = line; i < line + 64; i += 8) {
+                a = CRC_WORD(a, load(next + i));
+                b = CRC_WORD(b, load(next + LANE + i));
+                c = CRC_WORD(c, load(next + 2 * LANE + i));
+            }
         }
         a = shift(shift_two, (uint32_t)a) ^ shift(shift_one, (uint32_t)b) ^ (uint32_t)c;
         next += 3 * LANE;
