@@ -2,6 +2,7 @@
 // bounded, and both threads end when either side stops.
 import Base
 import CNIOLinux
+import FrontEndKit
 import Glibc
 import NIOCore
 import NIOPosix
@@ -201,8 +202,8 @@ import Testing
     /// Whether the kernel has a congestion control.
     private static func isGranted(_ name: String) -> Bool {
         let probe = FrameSocket(owning: socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0))
-        probe.congestionControl = name
-        return probe.congestionControl == name
+        probe.pacing.congestionControl = name
+        return probe.pacing.congestionControl == name
     }
 
     @Test(.enabled(if: isGranted("bbr"), "the kernel has no BBR")) func pacingIsTakenFromANearPeer() async throws {
@@ -222,15 +223,15 @@ import Testing
     private static func congestionControlForANearPeer(from chosen: String) throws -> String {
         let (near, far) = try connection()
         defer { far.end() }
-        near.congestionControl = chosen
-        try #require(near.congestionControl == chosen)
-        near.dontPaceNearPeer()
-        return near.congestionControl
+        near.pacing.congestionControl = chosen
+        try #require(near.pacing.congestionControl == chosen)
+        near.pacing.dontPaceNearPeer()
+        return near.pacing.congestionControl
     }
 
     @Test func aSocketOfAnotherKindHasNoCongestionControl() throws {
         let (near, _) = try Self.pair()
-        near.dontPaceNearPeer()
-        #expect(near.congestionControl.isEmpty)
+        near.pacing.dontPaceNearPeer()
+        #expect(near.pacing.congestionControl.isEmpty)
     }
 }

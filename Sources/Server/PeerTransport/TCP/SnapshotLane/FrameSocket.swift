@@ -1,6 +1,7 @@
 // A connected socket used outside the event loop. Threads read or write whole frames directly in the buffers of file
 // chunks. The descriptor must not be closed during a system call, so it closes with the last reference. `end()` only
 // shuts the socket down, which wakes both sides.
+import FrontEndKit
 import Glibc
 import NIOCore
 
@@ -30,7 +31,7 @@ final class FrameSocket: Sendable {
         }
         guard let copy, copy >= 0 else { throw Failure("dup", errno) }
         let socket = FrameSocket(owning: copy)
-        socket.dontPaceNearPeer()
+        socket.pacing.dontPaceNearPeer()
         return socket
     }
 
@@ -47,39 +48,7 @@ final class FrameSocket: Sendable {
         return socket
     }
 
-    /// A peer counts as nearby if its round trip takes at most this many microseconds.
-    private static let nearRoundTripMax: UInt32 = 1_000
-
-    /// Replaces BBR with CUBIC for a nearby peer. BBR's pacing sets a timer for every segment or two, and in a virtual
-    /// machine each costs a VM exit. With a short round trip, the lane's window paces well enough. Any other algorithm
-    /// is kept. If the kernel refuses the change, only speed suffers.
-    func dontPaceNearPeer() {
-        guard congestionControl.hasPrefix("bbr"), let roundTrip, roundTrip <= Self.nearRoundTripMax else { return }
-        congestionControl = "cubic"
-    }
-
-    /// The kernel's name of the sender's congestion control (tcp(7)); empty if there is none.
-    var congestionControl: String {
-        get {
-            var name = [CChar](repeating: 0, count: 16)  // TCP_CA_NAME_MAX
-            var count = socklen_t(name.count)
-            guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_CONGESTION, &name, &count) == 0 else { return "" }
-            return String(decoding: name.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }, as: UTF8.self)
-        }
-        set {
-            _ = newValue.withCString {
-                setsockopt(descriptor, Int32(IPPROTO_TCP), TCP_CONGESTION, $0, socklen_t(strlen($0)))
-            }
-        }
-    }
-
-    /// Smoothed, in microseconds; nil where the kernel doesn't measure it.
-    private var roundTrip: UInt32? {
-        var info = tcp_info()
-        var count = socklen_t(MemoryLayout<tcp_info>.size)
-        guard getsockopt(descriptor, Int32(IPPROTO_TCP), TCP_INFO, &info, &count) == 0 else { return nil }
-        return info.tcpi_rtt
-    }
+    var pacing: TCPPacing { TCPPacing(of: descriptor) }
 
     deinit { close(descriptor) }
 
