@@ -59,6 +59,7 @@ final class AnswerSender {
     /// - Parameter cut: closes the connection, because the answer can't be completed.
     init(_ flow: ConnectionFlow, output: OutputBudget, cut: @escaping (_ reason: String) -> Void) {
         (self.flow, self.output, self.cut) = (flow, output, cut)
+        flow.expectBulkOutput()
     }
 
     var isSending: Bool { answer != nil }

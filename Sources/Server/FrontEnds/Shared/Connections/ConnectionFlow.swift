@@ -384,6 +384,11 @@ extension ConnectionFlow {
     /// The same for bytes that are in no buffer of the channel's kind, which spares their copy.
     package func sendAtOnce(_ bytes: ArraySlice<UInt8>) -> Int? { direct.map { bytes.withUnsafeBytes($0.sendAtOnce) } }
 
+    /// Prepares the socket for large answers.
+    package func expectBulkOutput() {
+        if let socket = channel as? SocketChannel, socket.isOpen { TCPPacing(of: socket.descriptor).dontPaceNearPeer() }
+    }
+
     package func flush() {
         context?.flush()
         guard openWrites > 0 else { return }
