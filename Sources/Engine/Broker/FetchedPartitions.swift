@@ -13,6 +13,8 @@ package struct FetchPosition: Hashable, Sendable {
     package var maxBytes: Int
     /// Whether the reader is known to hide a transaction's marker from its application.
     package var skipsMarkers: Bool = true
+    /// Whether the reader can take ``FetchedBatches/spans``.
+    package var takesSpans: Bool = false
     package var replica: ReadReplica = .leader
     /// Set if this read repeats an earlier one, to that read's ``FetchedBatches/partitionID``. The batches are
     /// committed, so this node's replica returns them again whatever its role. The read waits until there is memory for
@@ -140,17 +142,18 @@ package struct FetchedPartitions: Sendable {
         func manner(budget: Int, mayExceed: Bool) -> Partition.ReadManner {
             Partition.ReadManner(
                 maxBytes: max(min(budget - byteCount, position.maxBytes), 0), mayExceed: mayExceed,
-                isolation: isolation, keepsHoles: true, skipsMarkers: position.skipsMarkers)
+                isolation: isolation, keepsHoles: true, skipsMarkers: position.skipsMarkers,
+                takesSpans: position.takesSpans && position.repeatsReadOf == nil)
         }
         switch origin {
         case .memory(let budget):
             let isRead = local.readRecent(into: &found, manner(budget: budget, mayExceed: false))
             needsDisk = !isRead || found.nextOffset < found.end(for: isolation)
-            count(found, from: offset, of: local)
+            count(found, at: position, of: local)
         case .disk(let budget, _) where byteCount == 0 || byteCount < budget && missCount < Self.missesMax:
             let manner = manner(budget: budget, mayExceed: byteCount == 0)
             found = try local.read(from: offset, manner, window: window) { damaged(local.group, $0) }
-            count(found, from: offset, of: local)
+            count(found, at: position, of: local)
             if position.repeatsReadOf == nil, let next = local.readAhead(after: found, maxBytes: manner.maxBytes) {
                 nextReads.append(next)
             }
@@ -160,11 +163,12 @@ package struct FetchedPartitions: Sendable {
         return found
     }
 
-    private mutating func count(_ found: FetchedBatches, from offset: UInt64, of local: Partition) {
-        byteCount += found.bytes.count
-        heldBytes += found.bytes.capacity
-        traffic.append((local.counters, found.recordCount ?? found.nextOffset - offset, found.bytes.count))
-        if found.bytes.isEmpty { missCount += 1 }
+    private mutating func count(_ found: FetchedBatches, at position: FetchPosition, of local: Partition) {
+        let (bytes, offset, maxBytes) = (found.byteCount, position.offset, position.maxBytes)
+        byteCount += bytes
+        heldBytes += found.spans.isEmpty ? found.bytes.capacity : max(bytes, min(2 * bytes, maxBytes))
+        traffic.append((local.counters, found.recordCount ?? found.nextOffset - offset, bytes))
+        if bytes == 0 { missCount += 1 }
     }
 
     /// Adds the batches to their topics' metrics. A read that is dropped for a larger one does not count.

@@ -7,6 +7,8 @@ package import SegmentedLog
 extension Partition {
     /// A read of this size gets a window, which may bypass the page cache.
     static let largeBytesMin: Int = SegmentedLog.directReadBytesMin
+    /// Batches of this average size are worth a system call each, instead of a copy.
+    private static let spanBytesMin: Int = 96 << 10
 
     /// Reads committed batches from `offset` on, dense and without markers. The result's high watermark is the reader's
     /// end. Blocks on the disk.
@@ -44,6 +46,7 @@ extension Partition {
         let keepsHoles: Bool
         /// See ``FetchPosition/skipsMarkers``.
         var skipsMarkers: Bool = true
+        var takesSpans: Bool = false
     }
 
     /// Reads without counting the batches as consumed.
@@ -106,7 +109,7 @@ extension Partition {
     func readAhead(after found: FetchedBatches, maxBytes: Int) -> (ReadsAhead.Place, SegmentedLog.OffsetRead)? {
         let next = found.nextOffset
         // Near the end of the log, the window would be outdated when its read comes.
-        guard maxBytes >= Self.largeBytesMin, !found.bytes.isEmpty, next >= baseEnd, !recent.holds(next),
+        guard maxBytes >= Self.largeBytesMin, found.byteCount > 0, next >= baseEnd, !recent.holds(next),
             log.sizeOfRead(from: next).allBytes >= maxBytes
         else { return nil }
         return (ReadsAhead.Place(group: group, offset: next), .init(log, from: next, maxBytes: maxBytes))
@@ -118,11 +121,16 @@ extension Partition {
     ) {
         let hidden = HiddenBatches(aborted)
         var (records, hasGaps): (UInt64, Bool) = (0, found.nextOffset > offset)
-        found.bytes.reserveCapacity(frames.indices.reduce(0) { $0 + Int(frames[$1].header.payloadCount) })
+        let bytes = frames.indices.reduce(0) { $0 + Int(frames[$1].header.payloadCount) }
+        // Spans keep their whole window alive, so they must fill most of it.
+        let isSpanned = manner.takesSpans && bytes >= max(frames.count * Self.spanBytesMin, manner.maxBytes / 2)
+        if !isSpanned { found.bytes.reserveCapacity(bytes) }
         for place in frames.indices {
             let (header, batch) = (frames[place].header, frames[place].payload)
             let isHidden = hidden.contains(batch, at: header.baseOffset)
-            if !isHidden || manner.keepsHoles { found.bytes.append(contentsOf: batch) }
+            if !isHidden || manner.keepsHoles {
+                if isSpanned { found.spans.append(batch) } else { found.bytes.append(contentsOf: batch) }
+            }
             if isHidden { hasGaps = true } else { records += UInt64(header.recordCount) }
             found.nextOffset = header.endOffset
         }

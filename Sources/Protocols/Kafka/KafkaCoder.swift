@@ -144,12 +144,17 @@ package struct KafkaCoder {
         readLength(isShort: false).flatMap { buffer.readBytes(length: $0) }
     }
 
+    /// The length of record batches that the caller sends itself, at a gap of the frame.
+    package mutating func gap(ofBytes count: Int) {
+        assert(leavesGaps && mode != .read, "only a frame with gaps can lack its batches")
+        writeLength(count, isShort: false)
+        if mode == .write { gaps.append(buffer.writerIndex) }
+        gapBytes += count
+    }
+
     private mutating func write(bytes value: [UInt8]?) {
+        if leavesGaps, let count = value?.count, count > 0 { return gap(ofBytes: count) }
         writeLength(value?.count, isShort: false)
-        if leavesGaps, let count = value?.count, count > 0 {
-            if mode == .write { gaps.append(buffer.writerIndex) }
-            return gapBytes += count
-        }
         if mode == .measure { size += value?.count ?? 0 } else if let value { buffer.writeBytes(value) }
     }
 

@@ -357,7 +357,11 @@ private final class Backlog: Sendable {
                 let rest = batches.withLock { $0[Int(position.offset)...].prefix(position.maxBytes / 50_000) }
                 done(.success((Array(rest.joined()), nil)))
             }
-            records.parts = [0, 2].map { (FetchPosition(topic: "t", partition: $0, offset: 0, maxBytes: 0), bytes) }
+            // One partition's batches lie together, and the other's apart.
+            let apart = [bytes.prefix(bytes.count / 2), bytes.dropFirst(bytes.count / 2)]
+            records.parts = [(0, [bytes[...]]), (2, apart)].map {
+                (FetchPosition(topic: "t", partition: $0, offset: 0, maxBytes: 0), $1)
+            }
             reply.context.sendInChunks(records)
             reply.send(response)
         })

@@ -106,6 +106,8 @@ package struct FetchResponse: KafkaResponse {
         package var preferredReadReplica: Int32 = -1
         /// Record batches, back to back. The first may begin below the offset that was asked for.
         package var records: [UInt8] = []
+        /// The size of batches that are not in `records`. The response must then be written with gaps.
+        package var gapBytes: Int = 0
 
         package init() {}
 
@@ -117,7 +119,7 @@ package struct FetchResponse: KafkaResponse {
             coder.field(&logStartOffset, from: 5)
             coder.field(&abortedTransactions)
             coder.field(&preferredReadReplica, from: 11)
-            coder.field(&records)
+            if gapBytes > 0 { coder.gap(ofBytes: gapBytes) } else { coder.field(&records) }
         }
     }
 

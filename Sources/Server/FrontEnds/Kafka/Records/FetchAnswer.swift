@@ -12,8 +12,8 @@ struct FetchRecords: Sendable {
     /// Reads batches from a position on.
     typealias Read = @Sendable (FetchPosition, @escaping Completion) -> Void
 
-    /// The batches of each partition that has some, in the response's order.
-    var parts: [(position: FetchPosition, bytes: [UInt8])] = []
+    /// The batches of each partition that has some, in the response's order. No batch is split between spans.
+    var parts: [(position: FetchPosition, spans: [ArraySlice<UInt8>])] = []
     let grant: MemoryGrant?
     let read: Read
 }
@@ -39,11 +39,13 @@ struct FetchAnswer: ChunkedAnswer {
         let gap: Int
         var position: FetchPosition
         /// The batches' bytes; nil while they are dropped.
-        var bytes: [UInt8]?
+        var bytes: ArraySlice<UInt8>?
         var byteCount: Int = 0
         var sentBytes: Int = 0
         /// The checksum of the batches' headers, which hold the checksums of the records. Nil before the first drop.
         var checksum: UInt32?
+
+        var unsent: ArraySlice<UInt8>? { bytes?.prefix(byteCount).dropFirst(sentBytes) }
 
         mutating func add(_ batch: SparseBatch) {
             byteCount += batch.bytes.count
@@ -59,13 +61,17 @@ struct FetchAnswer: ChunkedAnswer {
     private var frame: ByteBuffer
     private var runs: CircularBuffer<Run>
     private var grant: MemoryGrant?
+    /// Bytes that are sent, and still count in the grant.
+    private var sentHeldBytes: Int = 0
 
     /// - Parameter gaps: for each part, its place in `frame`.
     init(frame: ByteBuffer, gaps: [Int], _ records: FetchRecords) {
         assert(gaps.count == records.parts.count, "each part has its gap")
         runs = CircularBuffer(initialCapacity: gaps.count + 1)
         for (gap, part) in zip(gaps, records.parts) {
-            runs.append(Run(gap: gap, position: part.position, bytes: part.bytes, byteCount: part.bytes.count))
+            for span in part.spans {
+                runs.append(Run(gap: gap, position: part.position, bytes: span, byteCount: span.count))
+            }
         }
         (self.frame, grant, read) = (frame, records.grant, records.read)
         byteCount = runs.reduce(frame.readableBytes) { $0 + $1.byteCount }
@@ -87,9 +93,9 @@ struct FetchAnswer: ChunkedAnswer {
         }
         for run in runs {
             addFields(before: run.gap)
-            guard chunk.readableBytes < size, let bytes = run.bytes else { return chunk }
-            if chunk.readableBytes > 0, run.byteCount - run.sentBytes >= Self.spanBytesMin { return chunk }
-            chunk.writeBytes(bytes[run.sentBytes..<run.byteCount].prefix(size - chunk.readableBytes))
+            guard chunk.readableBytes < size, let bytes = run.unsent else { return chunk }
+            if chunk.readableBytes > 0, bytes.count >= Self.spanBytesMin { return chunk }
+            chunk.writeBytes(bytes.prefix(size - chunk.readableBytes))
         }
         addFields(before: frame.writerIndex)
         return chunk
@@ -98,7 +104,7 @@ struct FetchAnswer: ChunkedAnswer {
     var span: ArraySlice<UInt8>? {
         guard let run = runs.first, run.gap == frame.readerIndex, run.byteCount - run.sentBytes >= Self.spanBytesMin
         else { return nil }
-        return run.bytes?[run.sentBytes..<run.byteCount]
+        return run.unsent
     }
 
     mutating func noteSent(_ count: Int) {
@@ -112,7 +118,11 @@ struct FetchAnswer: ChunkedAnswer {
             left -= fields + records
             guard run.sentBytes + records == run.byteCount else { return }
             runs.removeFirst()
-            if let grant { grant.resize(to: max(grant.bytes - (run.bytes?.capacity ?? 0), 0)) }
+            // The spans of one partition share their memory.
+            sentHeldBytes += run.bytes?.count ?? 0
+            guard runs.first?.gap != run.gap || !holdsBytes else { continue }
+            if let grant { grant.resize(to: holdsBytes ? max(grant.bytes - sentHeldBytes, 0) : 0) }
+            sentHeldBytes = 0
         }
         frame.moveReaderIndex(forwardBy: left)
     }
@@ -127,7 +137,7 @@ struct FetchAnswer: ChunkedAnswer {
             }
             var (start, sent) = (0, run.sentBytes)
             while start < bytes.count {
-                var part = Self.run(of: bytes[start...], bytesMin: Self.runBytes, like: run)
+                var part = Self.run(of: bytes.dropFirst(start), bytesMin: Self.runBytes, like: run)
                 // Bytes that are not a batch can't be recognised again, so the answer stays as it is.
                 guard part.byteCount > 0 else { return }
                 part.sentBytes = min(sent, part.byteCount)
@@ -135,7 +145,7 @@ struct FetchAnswer: ChunkedAnswer {
                 if part.sentBytes < part.byteCount { dropped.append(part) }
             }
         }
-        (runs, grant) = (dropped, nil)
+        (runs, grant, sentHeldBytes) = (dropped, nil, 0)
     }
 
     func readAgain(_ completion: @escaping FetchRecords.Completion) { read(runs[runs.startIndex].position, completion) }
@@ -144,7 +154,7 @@ struct FetchAnswer: ChunkedAnswer {
         guard let run = runs.first, run.bytes == nil else { return false }
         let again = Self.run(of: found.bytes[...], bytesMin: run.byteCount, like: run)
         guard again.byteCount == run.byteCount, again.checksum == run.checksum else { return false }
-        (runs[runs.startIndex].bytes, grant) = (found.bytes, found.grant)
+        (runs[runs.startIndex].bytes, grant) = (found.bytes[...], found.grant)
         return true
     }
 

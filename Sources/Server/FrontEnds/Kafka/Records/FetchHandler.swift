@@ -67,6 +67,7 @@ struct FetchHandler {
                     topic: topic.name, partition: UInt32(bitPattern: partition.index),
                     offset: UInt64(bitPattern: partition.fetchOffset), maxBytes: Int(partition.maxBytes))
                 position.skipsMarkers = context.version >= Self.markerVersionMin
+                position.takesSpans = true
                 position.replica = ReadReplica(id: request.replicaID, orIf: context.version >= Self.followerVersionMin)
                 positions.append(position)
                 leaderEpochs.append(partition.currentLeaderEpoch)
@@ -182,10 +183,10 @@ struct FetchHandler {
                 let result =
                     refusal.map { .failure($0) } ?? batches(of: fetched.parts[next], leaderEpoch: leaderEpochs[next])
                 topic.partitions.append(self.partition(partition.index, result))
-                if isLarge, case .success(let batches) = result, !batches.bytes.isEmpty {
+                if isLarge, case .success(let batches) = result, batches.byteCount > 0 {
                     var position = positions[next]
                     position.repeatsReadOf = batches.partitionID
-                    records?.parts.append((position, batches.bytes))
+                    records?.parts.append((position, batches.spans.isEmpty ? [batches.bytes[...]] : batches.spans))
                 }
                 if earlier == nil { next += 1 }
             }
@@ -210,6 +211,7 @@ struct FetchHandler {
                 }
             }
             partition.records = batches.bytes
+            if !batches.spans.isEmpty { partition.gapBytes = batches.byteCount }
         }
         return partition
     }
