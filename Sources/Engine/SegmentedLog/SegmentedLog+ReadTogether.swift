@@ -13,6 +13,8 @@ package struct ReadWindow: Sendable {
     /// The log's count of truncations before the bytes were read. The bytes are invalid once the count has changed.
     let truncations: UInt64
     var bytes: ArraySlice<UInt8> = []
+
+    package var byteCount: Int { bytes.count }
 }
 
 extension SegmentedLog {
@@ -39,6 +41,9 @@ extension SegmentedLog {
     private static let windowsMax: Int = 32
     /// A smaller read of uncached bytes gains more from the kernel's read-ahead than from a direct read.
     package static let directReadBytesMin: Int = 128 << 10
+    /// On ext4 and XFS, a write waits for a direct read of its file. So a larger window of the active segment is read
+    /// through the cache. This size holds what Kafka's consumers ask of a partition by default.
+    private static let sharedDirectReadBytesMax: Int = (1 << 20) + (64 << 10)
 
     /// Whether the windows of several logs cost less together than one after another.
     package var gainsFromBatches: Bool { fileSystem.batchesGain }
@@ -72,7 +77,9 @@ extension SegmentedLog {
         let end = min(plan.file?.written(of: plan.end) ?? plan.end, plan.start + UInt64(wanted))
         guard plan.start < end else { return nil }
         let range = plan.start..<end
-        let direct = range.count >= Self.directReadBytesMin && !file.isCached(range) ? file.bypassingCache() : nil
+        let isLarge = range.count >= Self.directReadBytesMin
+        let mayBypass = isLarge && (plan.file == nil || range.count <= Self.sharedDirectReadBytesMax)
+        let direct = mayBypass && !file.isCached(range) ? file.bypassingCache() : nil
         return PlannedWindow(place: place, file: direct ?? file, range: range, isDirect: direct != nil)
     }
 
