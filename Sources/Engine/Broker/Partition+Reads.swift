@@ -72,7 +72,7 @@ extension Partition {
             }
             let entries = frames.map(CommittedEntry.init)
             let aborted = manner.isolation == .committed ? try aborted(in: entries) : []
-            append(entries, aborted, to: &found, from: offset, manner)
+            append(entries, aborted, to: &found, from: offset, manner, windowBytes: window?.byteCount ?? 0)
             assert(found.nextOffset <= end, "a read never passes the reader's end")
             return found
         } catch let error as SegmentedLogError {
@@ -117,13 +117,14 @@ extension Partition {
 
     private func append(
         _ frames: [CommittedEntry], _ aborted: [AbortedTransaction], to found: inout FetchedBatches,
-        from offset: UInt64, _ manner: ReadManner
+        from offset: UInt64, _ manner: ReadManner, windowBytes: Int = 0
     ) {
         let hidden = HiddenBatches(aborted)
         var (records, hasGaps): (UInt64, Bool) = (0, found.nextOffset > offset)
         let bytes = frames.indices.reduce(0) { $0 + Int(frames[$1].header.payloadCount) }
         // Spans keep their whole window alive, so they must fill most of it.
-        let isSpanned = manner.takesSpans && bytes >= max(frames.count * Self.spanBytesMin, manner.maxBytes / 2)
+        let bytesMin = max(frames.count * Self.spanBytesMin, max(manner.maxBytes, windowBytes) / 2)
+        let isSpanned = manner.takesSpans && bytes >= bytesMin
         if !isSpanned { found.bytes.reserveCapacity(bytes) }
         for place in frames.indices {
             let (header, batch) = (frames[place].header, frames[place].payload)
