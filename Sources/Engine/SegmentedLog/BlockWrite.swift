@@ -15,6 +15,8 @@ final class BlockWrite {
     private let memory: UnsafeMutableRawBufferPointer
     /// The bytes before the zeros.
     private let byteCount: Int
+    /// Whether the file system has refused the write, so that it went through the cache.
+    private(set) var isRefused: Bool = false
 
     /// - Parameters:
     ///   - file: opened for direct I/O.
@@ -51,6 +53,7 @@ final class BlockWrite {
             _ = try performed.get()
         } catch {
             guard error.refusesDirectIO else { throw error }
+            isRefused = true
             try cached.write(UnsafeRawBufferPointer(memory), at: position, durability: .power)
         }
     }

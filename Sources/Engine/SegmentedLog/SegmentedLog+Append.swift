@@ -105,12 +105,13 @@ extension SegmentedLog {
         writer.noteWrite(
             upTo: framesStart + UInt64(batch.byteCount + append.zeroCount),
             marking: append.markers.isEmpty ? nil : append.start.durableIndex)
+        if append.bypassesCache { count(batch, writtenAs: blocks) }
         if let blocks { writer.keepLastBlock(of: blocks) }
         state.withLock {
             $0.publish(batch, at: framesStart, interval: options.indexIntervalBytes)
             if append.completion != .cachedWrite { $0.noteDurable(through: batch.lastIndex) }
         }
-        guard blocks == nil, append.completion != .cachedWrite || writer.isJournaled else { return }
+        guard blocks?.isRefused != false, append.completion != .cachedWrite || writer.isJournaled else { return }
         dropFromCache(behind: append.start.position..<framesStart + UInt64(batch.byteCount))
     }
 

@@ -6,7 +6,7 @@ import Synchronization
 
 extension SegmentedLog {
     /// Durable appends of these sizes bypass a limited cache. Smaller ones gain more from the journal and from zeros
-    /// written ahead. The upper bound limits the memory for their aligned copies.
+    /// written ahead. The upper bound limits the aligned copies of a log writer to twice as much.
     package static let directBytes: ClosedRange<Int> = (64 << 10)...(8 << 20)
     /// Pages are freed in steps of this size.
     private static let dropStepBytes: UInt64 = 256 << 10
@@ -24,9 +24,9 @@ extension SegmentedLog {
 
     /// Prepares the direct write of an append. With nil it must go through the cache, which then meets any error.
     func blockWrite(_ writer: borrowing SegmentTail, _ append: BegunAppend, _ batch: FrameBatch) -> BlockWrite? {
-        guard append.bypassesCache, let file = try? activeFile.flushed(), let direct = file.bypassingCache() else {
-            return nil
-        }
+        guard append.bypassesCache, !lacksDirectIO.load(ordering: .relaxed), let file = try? activeFile.flushed(),
+            let direct = file.bypassingCache()
+        else { return nil }
         let start = append.start.position
         let count = Int(start % UInt64(FileCaching.alignmentBytes))
         guard let head = try? writer.lastBlock ?? file.read(count: count, at: start - UInt64(count)),
@@ -35,7 +35,17 @@ extension SegmentedLog {
         return BlockWrite(append.markers, batch.bytes, at: start, after: head, to: direct)
     }
 
-    /// Older steps are not freed again, so that a reader of older entries keeps what it has read ahead.
+    /// Records the way that a large append has taken.
+    func count(_ batch: FrameBatch, writtenAs blocks: BlockWrite?) {
+        if blocks?.isRefused == true { lacksDirectIO.store(true, ordering: .relaxed) }
+        if blocks?.isRefused == false {
+            DirectTransfers.written.add(UInt64(batch.byteCount), ordering: .relaxed)
+        } else {
+            DirectTransfers.writtenToCache.add(UInt64(batch.byteCount), ordering: .relaxed)
+        }
+    }
+
+    /// Nothing before the step's largest folio is freed again, so that a reader keeps what it has read ahead.
     func dropFromCache(behind written: Range<UInt64>) {
         let (cached, step) = (cachedBytes.load(ordering: .relaxed), Self.dropStepBytes)
         guard written.upperBound > cached else { return }

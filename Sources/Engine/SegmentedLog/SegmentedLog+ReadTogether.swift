@@ -106,5 +106,6 @@ extension SegmentedLog {
             found = (start..<start + first.range.count).clamped(to: 0..<count)
         }
         windows[first.place]?.bytes = bytes[found]
+        if first.isDirect { DirectTransfers.read.add(UInt64(found.count), ordering: .relaxed) }
     }
 }

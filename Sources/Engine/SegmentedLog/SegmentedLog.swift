@@ -139,6 +139,8 @@ public final class SegmentedLog: Sendable {
     let removal = Mutex<Segment?>(nil)
     /// See ``limitCache(toBytes:)``.
     let cachedBytes: Atomic<UInt64> = Atomic(.max)
+    /// Set once the file system has refused a direct write.
+    let lacksDirectIO: Atomic<Bool> = Atomic(false)
 
     init(directory: String, fileSystem: any FileSystem, options: Options, recovered: RecoveredLog, journal: LogJournal?)
     {

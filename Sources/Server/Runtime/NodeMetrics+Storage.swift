@@ -2,6 +2,7 @@
 package import FileIO
 package import SegmentedLog
 package import Storage
+import Synchronization
 package import Telemetry
 
 extension NodeMetrics {
@@ -34,6 +35,18 @@ extension NodeMetrics {
             (
                 "strata_journal_checkpoints_total", "Times that the logs were synced to free the journal.",
                 journal.checkpoints
+            ),
+            (
+                "strata_log_direct_read_bytes_total", "Records that were read past the page cache.",
+                DirectTransfers.read.load(ordering: .relaxed)
+            ),
+            (
+                "strata_log_direct_written_bytes_total", "Large appends that were written past the page cache.",
+                DirectTransfers.written.load(ordering: .relaxed)
+            ),
+            (
+                "strata_log_fallback_written_bytes_total", "Large appends that could not bypass the page cache.",
+                DirectTransfers.writtenToCache.load(ordering: .relaxed)
             ),
         ]
         for count in counts {
