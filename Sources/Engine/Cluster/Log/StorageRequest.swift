@@ -188,10 +188,10 @@ package struct StorageRequest: Sendable {
     }
 
     /// True when `next` may share this request's write: it has the same group and durability, and no truncation,
-    /// snapshot or seal of its own.
+    /// snapshot or seal of its own. Both together must not be too large to bypass the page cache.
     package func canAbsorb(_ next: StorageRequest) -> Bool {
         next.group == group && next.truncateFrom == nil && !next.isInstall && next.seal == nil
-            && next.durability == durability
+            && next.durability == durability && frameBytes + next.frameBytes <= SegmentedLog.directBytes.upperBound
     }
 }
 
