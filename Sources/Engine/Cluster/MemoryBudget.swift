@@ -11,8 +11,8 @@
 // ``WaitQueue``.
 //
 // No use counts the records that a transaction keeps for its later steps, the state of consumer groups, a batch while
-// it is decompressed, or a result that is still on a reader's thread. Each of those has its own bound. The small
-// buffers that the host, an event loop or a peer's connection reuses are not counted either.
+// it is decompressed, the aligned copy of an append, or a result that is still on a reader's thread. Each of those has
+// its own bound. The small buffers that the host, an event loop or a peer's connection reuses are not counted either.
 import Synchronization
 
 /// The bytes that each part of a node holds, and may hold. Any thread may use it.
