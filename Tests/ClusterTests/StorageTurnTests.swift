@@ -144,9 +144,9 @@ import Testing
         let receipts = passes(5...6, batchesGain: true).joined()
         #expect(receipts.map(\.isJournaled) == [true, true, true, false] && journal.statistics.writes == 2)
         #expect(logs.allSatisfy { $0.0.durableIndex == 6 })
-        // Large appends share a pass too, behind the small ones.
+        // Large appends go behind the small ones, and sync their own files.
         let mixed = (0..<3).map { work($0, 3, logs[$0], entries: $0 == 2 ? 7...7 : 7...2000) }
         let groups = turn(mixed, with: &writer, batchesGain: false).passes.map { $0.map(\.group.rawValue) }
-        #expect(groups == [[2], [0, 1]] && logs.map { $0.0.durableIndex } == [2000, 2000, 7, 6])
+        #expect(groups == [[2], [0], [1]] && logs.map { $0.0.durableIndex } == [2000, 2000, 7, 6])
     }
 }

@@ -230,12 +230,13 @@ import Testing
         try folder.restartAndCheck()
     }
 
-    @Test func largeAppendsShareTheJournalAndLeaveItsEndToSmallOnes() throws {
+    @Test func largeAppendsAreWrittenOnceBetweenThoseOfTheJournal() throws {
         let folder = try Folder(seed: 4, logs: 2)
         try folder.start(fileBytes: 2 << 20)
         folder.runBackground()
-        func isJournaled(bytes: Int, logs: Int = 2) -> Bool {
-            var appends = folder.logs.prefix(logs).map { log in
+        for log in folder.logs { log.limitCache(toBytes: 0) }
+        func isJournaled(bytes: Int) -> Bool {
+            var appends = folder.logs.map { log in
                 var batch = FrameBatch()
                 batch.append(
                     kind: .records, index: log.lastIndex + 1, term: 1, baseOffset: log.nextOffset, recordCount: 1,
@@ -246,10 +247,8 @@ import Testing
             #expect(appends.allSatisfy { $0.failure == nil && $0.log.durableIndex == $0.log.lastIndex })
             return appends.contains { $0.isJournaled }
         }
-        #expect(!isJournaled(bytes: LogJournal.largeAppendBytesMax))
-        #expect(isJournaled(bytes: 200_000) && !isJournaled(bytes: 200_000, logs: 1))
-        #expect((0..<4).map { _ in isJournaled(bytes: 200_000) } == [true, true, true, false])
-        #expect(isJournaled(bytes: 100))
+        let sizes = [100, LogJournal.appendBytesMax, 60_000, 100, 200_000, 200_000, 100]
+        #expect(sizes.map(isJournaled) == [true, false, true, true, false, false, true])
         let before = try folder.logs.map { try LogModel.readAll($0, maxBytes: .max) }
         folder.disk.crash()
         try folder.start()

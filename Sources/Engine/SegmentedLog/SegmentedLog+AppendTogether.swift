@@ -25,8 +25,8 @@ public struct LogAppend: Sendable {
         return !batch.isEmpty
     }
 
-    @inline(__always) fileprivate func suits(_ journal: LogJournal, upTo bytesMax: Int) -> Bool {
-        log.journal === journal && durability == .power && isPending && batch.byteCount <= bytesMax
+    @inline(__always) fileprivate func suits(_ journal: LogJournal) -> Bool {
+        log.journal === journal && durability == .power && isPending && batch.byteCount <= LogJournal.appendBytesMax
     }
 
     // The steps of an append are methods that run in place in the array, so that they borrow its log and its batch
@@ -96,17 +96,13 @@ extension SegmentedLog {
 
     /// Performs the appends that gain from the journal.
     private static func append(_ appends: inout [LogAppend], through journal: LogJournal) {
-        let takesLarge =
-            appends.count > 1 && appends.indices.contains { appends[$0].batch.byteCount > LogJournal.appendBytesMax }
-            && journal.takesLargeAppends
-        let bytesMax = takesLarge ? LogJournal.largeAppendBytesMax : LogJournal.appendBytesMax
         // A log that is alone would be written twice for the same single sync. It stays in the journal only until the
         // next checkpoint, which spares it a file that grows with each sync.
-        guard let first = appends.indices.first(where: { appends[$0].suits(journal, upTo: bytesMax) }),
-            (first + 1..<appends.count).contains(where: { appends[$0].suits(journal, upTo: bytesMax) })
+        guard let first = appends.indices.first(where: { appends[$0].suits(journal) }),
+            (first + 1..<appends.count).contains(where: { appends[$0].suits(journal) })
                 || journal.holdsUnsyncedBytes(of: appends[first].log)
         else { return }
-        for place in first..<appends.count where appends[place].suits(journal, upTo: bytesMax) {
+        for place in first..<appends.count where appends[place].suits(journal) {
             appends[place].writeBehind()
         }
         let committed = Result { () throws(SegmentedLogError) in

@@ -64,7 +64,7 @@ package struct StorageRequest: Sendable {
     private(set) var files: LogFiles
     private var installBox: InstallBox?
     private var batches: Few<FrameBatch> = .empty
-    private var frameBytes: Int = 0
+    private(set) var frameBytes: Int = 0
 
     private final class InstallBox: Sendable {
         let install: SnapshotInstall
@@ -83,10 +83,8 @@ package struct StorageRequest: Sendable {
     /// Whether the request holds only entries, and so few of them that it delays no other request.
     @inline(__always)
     package var isSmallAppend: Bool { holdsOnlyEntries && frameBytes <= LogJournal.appendBytesMax }
-    /// Whether the journal would save the request a sync. The request may be too large for ``isSmallAppend``.
-    @inline(__always) var suitsJournal: Bool {
-        holdsOnlyEntries && durability == .power && frameBytes <= LogJournal.largeAppendBytesMax
-    }
+    /// Whether the journal would save the request a sync.
+    @inline(__always) var suitsJournal: Bool { isSmallAppend && durability == .power }
 
     mutating func append(_ batch: consuming FrameBatch) {
         frameBytes += batch.byteCount

@@ -21,9 +21,8 @@ package struct StorageWriter {
 
     /// A request that has absorbed its group's next ones. Runs are performed in their order.
     private struct Run: Comparable {
-        /// Appends that need at most the journal's write go first, the small ones before the large ones. A snapshot's
-        /// install goes last.
-        enum Kind: Int { case quick, large, slow, install }
+        /// Appends that need at most the journal's write go first. A snapshot's install goes last.
+        enum Kind: Int { case quick, slow, install }
 
         /// The run's position in `requests`.
         let place: Int
@@ -42,8 +41,7 @@ package struct StorageWriter {
         }
     }
 
-    /// The most large appends in one pass. A longer pass would delay their answers, and could look like a stalled disk.
-    private static let largeRunsMax: Int = 16
+    private static let passBytesMax: Int = 4 << 20
 
     private var requests: [StorageRequest] = []
     private var runs: [Run] = []
@@ -101,8 +99,6 @@ package struct StorageWriter {
             let place = runs[number].place
             if requests[place].isSmallAppend, isReady || requests[place].durability == .process {
                 runs[number].kind = .quick
-            } else if isReady, requests[place].suitsJournal {
-                runs[number].kind = .large
             } else if requests[place].isInstall {
                 runs[number].kind = .install
             }
@@ -131,8 +127,7 @@ package struct StorageWriter {
         let countMax =
             switch kind {
             case .quick: runs.count
-            case .large: Self.largeRunsMax
-            case .slow: batchesGain ? runs.count : 1
+            case .slow: batchesGain ? slowRunsMax(from: first) : 1
             case .install: 1
             }
         let end = min(first + countMax, runs.count)
@@ -140,6 +135,16 @@ package struct StorageWriter {
             passedCount += 1
         }
         return Pass(runs: first..<passedCount, isInstall: requests[runs[first].place].isInstall)
+    }
+
+    /// Bounds the bytes of a pass. A longer one would delay its answers, and could look like a stalled disk.
+    private func slowRunsMax(from first: Int) -> Int {
+        var (end, bytes) = (first, 0)
+        while end < runs.count, bytes < Self.passBytesMax {
+            bytes += requests[runs[end].place].frameBytes
+            end += 1
+        }
+        return end - first
     }
 
     // MARK: performing

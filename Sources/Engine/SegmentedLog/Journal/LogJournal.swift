@@ -92,11 +92,9 @@ package final class LogJournal: Sendable {
 
     /// The end is recorded this many nanoseconds after a batch, which leaves half of a second for the write.
     package static let endDelay: UInt64 = 500_000_000
-    /// The largest append that counts as small. The journal takes those as long as it has free space.
+    /// The largest append that the journal takes. A larger one syncs its own file, because writing it twice would cost
+    /// more.
     package static let appendBytesMax: Int = 64 * 1024
-    /// Appends up to this size use the journal if they come together with others. A larger one syncs its own file,
-    /// because writing it twice would cost more.
-    package static let largeAppendBytesMax: Int = 256 * 1024
     /// After a failed creation, the next try waits for this many times the usual savings.
     private static let retryFactor: Int = 1000
     /// A checkpoint begins when this share of the ring is used, and aims to end before the second one is.
@@ -203,9 +201,6 @@ package final class LogJournal: Sendable {
     }
 
     // MARK: appends
-
-    /// Whether large appends may use the journal. The end of the ring is kept for small ones.
-    var takesLargeAppends: Bool { state.withLock { $0.ring.usedShare } < Self.checkpointShares.upperBound }
 
     /// Whether the next checkpoint has to sync this log anyway.
     func holdsUnsyncedBytes(of log: SegmentedLog) -> Bool {
