@@ -90,6 +90,23 @@ final class FaultyFileSystem: FileSystem {
     }
 
     var powerCycle: UInt64 { base.powerCycle }
+    var batchesGain: Bool { base.batchesGain }
+
+    /// Each operation meets its faults, and those that pass stay a batch.
+    func perform(_ operations: inout [FileOperation]) {
+        var (passed, places): ([FileOperation], [Int]) = ([], [])
+        for (place, operation) in operations.enumerated() {
+            do throws(FileIOError) {
+                let file = try (operation.file as? FaultyFile)?.admit(operation.kind) ?? operation.file
+                passed.append(FileOperation(file, operation.kind))
+                places.append(place)
+            } catch {
+                operations[place].outcome = .failure(error)
+            }
+        }
+        base.perform(&passed)
+        for (place, operation) in zip(places, passed) { operations[place].outcome = operation.outcome }
+    }
 
     func open(_ path: String, _ mode: OpenMode, _ caching: FileCaching) throws(FileIOError) -> any File {
         try clock.pass(.open, path)
@@ -161,23 +178,30 @@ final class FaultyFile: File {
         return try base.size()
     }
 
+    /// Delays or fails an operation, and returns the file on which to perform it.
+    fileprivate func admit(_ kind: FileOperation.Kind) throws(FileIOError) -> any File {
+        switch kind {
+        case .read: try clock.pass(.read, path)
+        case .write(let buffers, _, let durability):
+            let bytes = buffers.reduce(0) { $0 + $1.count }
+            try clock.pass(.write, path, bytes: UInt64(bytes), isSync: durability == .power)
+        case .sync: try clock.pass(.sync, path, isSync: true)
+        }
+        return base
+    }
+
     func read(into buffer: UnsafeMutableRawBufferPointer, at position: UInt64) throws(FileIOError) -> Int {
-        try clock.pass(.read, path)
-        return try base.read(into: buffer, at: position)
+        try admit(.read(into: buffer, at: position)).read(into: buffer, at: position)
     }
 
     func write(
         _ buffers: [UnsafeRawBufferPointer], at position: UInt64, durability: WriteDurability
     ) throws(FileIOError) {
-        let bytes = buffers.reduce(0) { $0 + $1.count }
-        try clock.pass(.write, path, bytes: UInt64(bytes), isSync: durability == .power)
-        try base.write(buffers, at: position, durability: durability)
+        try admit(.write(buffers, at: position, durability: durability))
+            .write(buffers, at: position, durability: durability)
     }
 
-    func sync() throws(FileIOError) {
-        try clock.pass(.sync, path, isSync: true)
-        try base.sync()
-    }
+    func sync() throws(FileIOError) { try admit(.sync).sync() }
 
     func dropFromCache(_ range: Range<UInt64>) { base.dropFromCache(range) }
     func isCached(_ range: Range<UInt64>) -> Bool { base.isCached(range) }

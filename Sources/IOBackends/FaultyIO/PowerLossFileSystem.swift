@@ -47,6 +47,9 @@ final class PowerLossFileSystem: FileSystem {
         FileIOError(operation: operation, path: path, reason: reason, detail: detail)
     }
 
+    /// Its files are in memory until they are synced, but their users are to take the backend's paths.
+    var batchesGain: Bool { base.batchesGain }
+
     // MARK: files
 
     func open(_ path: String, _ mode: OpenMode, _ caching: FileCaching) throws(FileIOError) -> any File {
