@@ -61,7 +61,8 @@ import Testing
                 var payloads: [[UInt8]] = []
                 while payloads.count < log.nextOffset {
                     let offset = UInt64(payloads.count)
-                    let window = SegmentedLog.windows(for: [.init(log, from: offset, maxBytes: 250_000)], bytesMax: .max)
+                    let window = SegmentedLog.windows(
+                        for: [.init(log, from: offset, maxBytes: 250_000)], bytesMax: .max)
                     let frames = try log.readOffsets(
                         from: offset, belowOffset: .max, maxBytes: 250_000, window: window[0])
                     try #require(frames.first?.header.baseOffset == offset)

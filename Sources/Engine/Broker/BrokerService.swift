@@ -85,8 +85,8 @@ package struct FetchedBatches: Sendable {
     /// The encoded batches. Empty at the end of the log, and where there are only holes before ``nextOffset``:
     /// compaction, transactions' markers and aborted records leave those.
     package var bytes: [UInt8]
-    /// Takes the place of ``bytes`` for large batches, if ``FetchPosition/takesSpans`` is set. Each is one batch, in the
-    /// memory into which it was read.
+    /// Takes the place of ``bytes`` for large batches, if ``FetchPosition/takesSpans`` is set. Each is one batch, in
+    /// the memory into which it was read.
     package internal(set) var spans: [ArraySlice<UInt8>] = []
     /// The size of the batches, in either form.
     package var byteCount: Int { spans.reduce(bytes.count) { $0 + $1.count } }

@@ -100,7 +100,8 @@ extension SegmentedLog {
     }
 
     /// Makes a batch visible to readers, after its write and the sync that it may need.
-    func finish(_ writer: inout SegmentTail, _ append: BegunAppend, _ batch: FrameBatch, writtenAs blocks: BlockWrite?) {
+    func finish(_ writer: inout SegmentTail, _ append: BegunAppend, _ batch: FrameBatch, writtenAs blocks: BlockWrite?)
+    {
         let framesStart = append.start.position + UInt64(append.markers.byteCount)
         writer.noteWrite(
             upTo: framesStart + UInt64(batch.byteCount + append.zeroCount),

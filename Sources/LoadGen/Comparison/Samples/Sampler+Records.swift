@@ -12,7 +12,8 @@ extension Sampler {
 
     var recordLoads: [Measurement] {
         var loads: [(name: String, workload: Workload, options: [RunOption])] = [
-            ("write 100 B", .ingest, []), ("write 1 KiB", .produce, Self.bulk), ("write 1 MB", .produce, Self.megabytes),
+            ("write 100 B", .ingest, []), ("write 1 KiB", .produce, Self.bulk),
+            ("write 1 MB", .produce, Self.megabytes),
             ("write with TLS", .produce, Self.bulk + [Self.secured]),
             ("write transactions", .transact, []), ("write compacted", .compact, []),
         ]

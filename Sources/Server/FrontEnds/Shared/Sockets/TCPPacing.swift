@@ -11,8 +11,8 @@ package struct TCPPacing {
     private static let nearRoundTripMax: UInt32 = 1_000
 
     /// Replaces BBR with CUBIC for a nearby peer. BBR's pacing sets a timer for every segment or two, and in a virtual
-    /// machine each costs a VM exit. With a short round trip, the receiver's window paces well enough. Any other algorithm
-    /// is kept. If the kernel refuses the change, only speed suffers.
+    /// machine each costs a VM exit. With a short round trip, the receiver's window paces well enough. Any other
+    /// algorithm is kept. If the kernel refuses the change, only speed suffers.
     package func dontPaceNearPeer() {
         guard congestionControl.hasPrefix("bbr"), let roundTrip, roundTrip <= Self.nearRoundTripMax else { return }
         congestionControl = "cubic"
