@@ -39,6 +39,8 @@ struct JournalFile: Sendable {
     let byteCount: Int
 
     private static let fillBytes: Int = 256 * 1024
+    /// A sync for each write would queue behind those of the logs, which are many while there is no journal.
+    private static let fillSyncBytes: Int = 4 << 20
 
     /// Makes an empty journal; durable on return.
     /// - Parameter pause: called between writes, to leave the disk to others.
@@ -75,7 +77,8 @@ struct JournalFile: Sendable {
         zeros.initializeMemory(as: UInt8.self, repeating: 0)
         for start in stride(from: 0, to: byteCount, by: zeros.count) {
             let part = UnsafeRawBufferPointer(rebasing: zeros[..<min(zeros.count, byteCount - start)])
-            try file.write(part, at: UInt64(start), durability: .power)
+            try file.write(part, at: UInt64(start))
+            if (start + part.count).isMultiple(of: Self.fillSyncBytes) { try file.sync() }
             pause()
         }
         try file.sync()
