@@ -30,7 +30,8 @@ import Testing
 
         init(memoryBytes: Int = 1 << 30, segmentBytes: UInt64 = 1 << 30) throws {
             memory = MemoryBudget(totalBytes: memoryBytes)
-            (pool, ahead) = (RecentBatchPool(memory: memory), ReadsAhead(memory: memory, blocking: executor))
+            pool = RecentBatchPool(memory: memory)
+            ahead = ReadsAhead(memory: memory, blocking: executor) { 0 }
             var options = SegmentedLog.Options()
             options.segmentBytes = segmentBytes
             let log = try SegmentedLog.open(directory: "events-0", fileSystem: disk, options: options)
@@ -114,22 +115,38 @@ import Testing
         #expect(node.memory.usedBytes(of: .log) == 0, "nobody follows the partition")
     }
 
-    @Test(arguments: [true, false]) func aWindowThatWasReadAheadIsUsedOnce(isLoaded: Bool) throws {
+    @Test(arguments: [true, false]) func aWindowThatWasReadAheadIsReadOnce(isLoaded: Bool) throws {
         let node = try Node()
         for _ in 0..<20 { try node.write(bytes: 50_000) }
         let origin = FetchedPartitions.Source.disk(maxBytes: 1 << 20, node.ahead)
         let first = node.fetch(at: 0, maxBytes: 210_000, from: origin)
         let before = node.disk.counters.reads
-        for _ in 0..<2 { node.ahead.expect(first.nextReads, now: 0) }
+        for _ in 0..<2 { node.ahead.expect(first.nextReads) }
         try #require(node.executor.work.count == 1 && node.memory.usedBytes(of: .answers) == 210_000)
         if isLoaded { node.executor.work[0]() }
         let second = node.fetch(at: 8, maxBytes: 210_000, from: origin)
         node.executor.work[0]()
-        #expect(node.disk.counters.reads == before + 1 && node.memory.usedBytes(of: .answers) == 0)
-        #expect(try second.parts[0].batches.get().bytes == node.readLog(at: 8, maxBytes: 210_000))
-        node.ahead.expect(second.nextReads, now: 0)
-        #expect(node.memory.usedBytes(of: .answers) == 210_000)
+        let other = node.fetch(at: 8, maxBytes: 210_000, from: origin)
+        #expect(node.disk.counters.reads == before + 1)
+        for found in [second, other] {
+            #expect(try found.parts[0].batches.get().bytes == node.readLog(at: 8, maxBytes: 210_000))
+        }
+        node.ahead.expect(second.nextReads)
+        node.ahead.expire(now: ReadsAhead.sharedTime)
+        #expect(node.memory.usedBytes(of: .answers) == 210_000, "only the unused window is left")
         node.ahead.expire(now: ReadsAhead.holdTime)
         #expect(node.memory.usedBytes(of: .answers) == 0)
+    }
+
+    @Test func usedWindowsGiveWayToNewOnes() throws {
+        let node = try Node(memoryBytes: 24 << 20)
+        for _ in 0..<60 { try node.write(bytes: 50_000) }
+        let limit = node.memory.availableBytes(for: .answers) / 8
+        for step in 0..<12 {
+            let found = node.fetch(
+                at: UInt64(8 * step), maxBytes: 210_000, from: .disk(maxBytes: 1 << 20, node.ahead))
+            node.ahead.expect(found.nextReads)
+            #expect(node.executor.work.count == step + 1 && node.memory.usedBytes(of: .answers) <= limit)
+        }
     }
 }

@@ -136,7 +136,7 @@ extension ReplicatedBroker {
                 let origin = FetchedPartitions.Source.disk(maxBytes: allowance.maxBytes, readsAhead)
                 var fetched = collect(sources, positions, origin, isolation, confirmed: confirmed)
                 fetched.grant = allowance.keep(bytes: fetched.heldBytes)
-                readsAhead.expect(fetched.nextReads, now: clock())
+                readsAhead.expect(fetched.nextReads)
                 completion(fetched)
             // An answer without records slows the consumer down. An error would make it look for another leader.
             case .failure(let error) where error == .noMemoryForReads:

@@ -68,7 +68,7 @@ package final class ReplicatedBroker: BrokerService {
         decompression = DecompressionSlots(memory: inbox.memory)
         reads = ReadQueue(memory: inbox.memory, blocking: blocking, clock: clock)
         recent = RecentBatchPool(memory: inbox.memory)
-        readsAhead = ReadsAhead(memory: inbox.memory, blocking: readingAhead)
+        readsAhead = ReadsAhead(memory: inbox.memory, blocking: readingAhead, clock: clock)
         producerIDs = ProducerIDs(inbox: inbox)
         transactionGate = TransactionGate(coordinators: coordinators, inbox: inbox)
         transactionWatch = TransactionWatch(
@@ -124,7 +124,7 @@ package final class ReplicatedBroker: BrokerService {
                     batches.grant = allowance.keep(bytes: batches.bytes.capacity)
                     if batches.nextOffset >= batches.highWatermark { local.recent.follow(in: recent) }
                     if let next = local.readAhead(after: batches, maxBytes: allowance.maxBytes) {
-                        readsAhead.expect([next], now: clock())
+                        readsAhead.expect([next])
                     }
                     completion(.success(batches))
                 } catch {
