@@ -119,6 +119,29 @@ import Testing
         #expect(try logs.stored() == logs.acknowledged)
     }
 
+    /// The sizes end around a block, around a chunk of memory, and beyond all chunks that are kept.
+    @Test(arguments: RealDisk.granted) func everySizeKeepsItsBytes(disk: RealDisk) throws {
+        try withTemporaryFolder(on: disk) { folder, files in
+            let log = try SegmentedLog.open(directory: folder, fileSystem: files)
+            log.limitCache(toBytes: 0)
+            var random = SeededRandom(seed: 1)
+            let noise = (0..<4099).map { _ in UInt8(random.below(256)) }
+            // With its marker and its header, the first frame ends with a chunk.
+            let sizes = [(256 << 10) - 96, 256 << 10, (128 << 10) - 97, (128 << 10) - 95, 700_000, (8 << 20) - 48]
+            let payloads = sizes.map { Array(Array(repeatElement(noise, count: $0 / 4099 + 1).joined())[..<$0]) }
+            for payload in payloads {
+                var batch = FrameBatch()
+                batch.append(
+                    kind: .records, index: log.lastIndex + 1, term: 1, baseOffset: log.nextOffset, recordCount: 1,
+                    payload: payload)
+                try log.append(batch, durability: .power)
+            }
+            let again = try SegmentedLog.open(directory: folder, fileSystem: files)
+            let isEqual = try LogModel.readAll(again, maxBytes: .max).map(\.payload) == payloads
+            #expect(isEqual && again.recovery.tornTail == nil)
+        }
+    }
+
     @Test func aDamagedFrameInADirectWindowIsNotReturned() throws {
         let disk = SimulatedFileSystem(seed: 1)
         var logs = try Logs(1, in: "log", on: disk, seed: 1)

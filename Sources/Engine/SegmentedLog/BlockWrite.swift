@@ -11,10 +11,10 @@ import FileIO
 final class BlockWrite {
     private let file: any File
     private let position: UInt64
-    /// Unsafe: aligned for direct I/O, filled by `init`, and freed in `deinit`.
-    private let memory: UnsafeMutableRawBufferPointer
+    /// Unsafe: chunks of ``BlockMemory``, which `init` fills and `deinit` releases.
+    private let chunks: [UnsafeMutableRawBufferPointer]
     /// The bytes before the zeros.
-    private let byteCount: Int
+    private var byteCount: Int = 0
     /// Whether the file system has refused the write, so that it went through the cache.
     private(set) var isRefused: Bool = false
 
@@ -24,28 +24,44 @@ final class BlockWrite {
     init(_ markers: SyncMarkers, _ frames: [UInt8], at start: UInt64, after head: [UInt8], to file: any File) {
         let blocks = FileCaching.blocks(of: start..<start + UInt64(markers.byteCount + frames.count))
         precondition(blocks.lowerBound + UInt64(head.count) == start, "a direct write moves bytes of the log")
-        let memory = UnsafeMutableRawBufferPointer.allocate(
-            byteCount: blocks.count, alignment: FileCaching.alignmentBytes)
-        memory.copyBytes(from: head)
-        markers.withBytes(before: frames) { markers, frames in
-            UnsafeMutableRawBufferPointer(rebasing: memory[head.count...]).copyMemory(from: markers)
-            UnsafeMutableRawBufferPointer(rebasing: memory[(head.count + markers.count)...]).copyMemory(from: frames)
+        (self.file, position) = (file, blocks.lowerBound)
+        chunks = stride(from: 0, to: blocks.count, by: BlockMemory.chunkBytes).map {
+            BlockMemory.acquire(bytes: min(blocks.count - $0, BlockMemory.chunkBytes))
         }
-        byteCount = head.count + markers.byteCount + frames.count
-        UnsafeMutableRawBufferPointer(rebasing: memory[byteCount...]).initializeMemory(as: UInt8.self, repeating: 0)
-        (self.file, position, self.memory) = (file, blocks.lowerBound, memory)
+        head.withUnsafeBytes { append($0) }
+        markers.withBytes(before: frames) { markers, frames in
+            append(markers)
+            append(frames)
+        }
+        let zeros = chunks[chunks.count - 1].suffix(blocks.count - byteCount)
+        UnsafeMutableRawBufferPointer(rebasing: zeros).initializeMemory(as: UInt8.self, repeating: 0)
     }
 
-    deinit { memory.deallocate() }
+    deinit { for chunk in chunks.reversed() { BlockMemory.release(chunk) } }
+
+    private func append(_ bytes: UnsafeRawBufferPointer) {
+        var rest = bytes[...]
+        while !rest.isEmpty {
+            let (chunk, used) = byteCount.quotientAndRemainder(dividingBy: BlockMemory.chunkBytes)
+            let part = UnsafeRawBufferPointer(rebasing: rest.prefix(chunks[chunk].count - used))
+            UnsafeMutableRawBufferPointer(rebasing: chunks[chunk][used...]).copyMemory(from: part)
+            (rest, byteCount) = (rest.dropFirst(part.count), byteCount + part.count)
+        }
+    }
+
+    private var buffers: [UnsafeRawBufferPointer] { chunks.map { UnsafeRawBufferPointer($0) } }
 
     /// The write, which is valid while this object lives. A sync must follow: before Linux 6.7, ext4 does not make the
     /// new size of a file durable in a direct write with `RWF_DSYNC`.
     var operation: FileOperation {
-        FileOperation(file, .write([UnsafeRawBufferPointer(memory)], at: position, durability: .process))
+        FileOperation(file, .write(buffers, at: position, durability: .process))
     }
 
     /// The `head` of the next append.
-    var lastBlock: [UInt8] { Array(memory[byteCount - byteCount % FileCaching.alignmentBytes..<byteCount]) }
+    var lastBlock: [UInt8] {
+        let block = FileCaching.alignmentBytes
+        return Array(chunks[chunks.count - 1].suffix(block).prefix(byteCount % block))
+    }
 
     /// Throws if the performed write has failed. If it was refused, writes the blocks durably through the cache.
     func check(_ performed: FileOperation, orWriteTo cached: any File) throws(FileIOError) {
@@ -54,7 +70,7 @@ final class BlockWrite {
         } catch {
             guard error.refusesDirectIO else { throw error }
             isRefused = true
-            try cached.write(UnsafeRawBufferPointer(memory), at: position, durability: .power)
+            try cached.write(buffers, at: position, durability: .power)
         }
     }
 }
