@@ -32,7 +32,8 @@ import Testing
         }
     }
 
-    @Test(arguments: [0, 500_000, 1_000_000, 1_300_000]) func noLargeFrameIsReadInVain(maxBytes: Int) throws {
+    @Test(arguments: [0, 500_000, 790_000, 1_000_000, 1_300_000])
+    func noLargeFrameIsReadInVain(maxBytes: Int) throws {
         let disk = SimulatedFileSystem(seed: 1)
         let log = try SegmentedLog.open(directory: "log", fileSystem: disk, options: SegmentedLog.Options())
         for index in 1...6 as ClosedRange<UInt64> {

@@ -84,8 +84,10 @@ extension SegmentedLog {
         }
         let segment = max(wanted, state.segmentPosition(offset: offset))
         guard segment < state.segments.count else { return nil }
-        var plan = ReadPlan(state, segment, state.segments[segment].index.lastEntry(upToOffset: offset))
-        plan.windowBytes = windowBytes(for: maxBytes, from: plan.start, in: state.segments[segment])
+        let entry = state.segments[segment].index.lastEntry(upToOffset: offset)
+        var plan = ReadPlan(state, segment, entry)
+        let skips = state.segments[segment].head.nextOffset + UInt64(entry?.offset ?? 0) < offset
+        plan.windowBytes = windowBytes(for: maxBytes, from: plan.start, skips: skips, in: state.segments[segment])
         return plan
     }
 
@@ -130,12 +132,15 @@ extension SegmentedLog {
         max(min(max(maxBytes, 0), windowBytesMax) + options.indexIntervalBytes, windowBytesMin)
     }
 
-    /// Leaves out a large frame that ends beyond the window, but for its header. It would be read in vain.
-    private func windowBytes(for maxBytes: Int, from start: UInt64, in segment: borrowing Segment) -> Int {
+    /// Leaves out a large frame that ends beyond the limit, but for its header. It would be read in vain.
+    /// - Parameter skips: whether frames after `start` may come before the first one that is wanted.
+    private func windowBytes(for maxBytes: Int, from start: UInt64, skips: Bool, in segment: borrowing Segment) -> Int {
         let whole = windowBytes(for: maxBytes)
-        guard maxBytes <= windowBytesMax, start + UInt64(whole) < segment.byteCount,
-            let last = segment.index.lastEntry(upToPosition: start + UInt64(whole))
-        else { return whole }
+        guard maxBytes <= windowBytesMax else { return whole }
+        // The limit does not count sync markers, and each large frame may have one.
+        let marked = max(maxBytes, 0) + (max(maxBytes, 0) / options.indexIntervalBytes + 2) * FrameHeader.byteCount
+        let end = start + UInt64(skips ? whole : min(marked, whole))
+        guard end < segment.byteCount, let last = segment.index.lastEntry(upToPosition: end) else { return whole }
         // Each frame begins less than an interval after an entry.
         let needed = Int(last.position) + options.indexIntervalBytes + FrameHeader.byteCount - Int(start)
         return min(whole, max(needed, windowBytesMin))
