@@ -17,14 +17,15 @@ extension SegmentedLog {
     /// By default the kernel decides.
     package func limitCache(toBytes count: UInt64) { cachedBytes.store(count, ordering: .relaxed) }
 
-    /// Whether a durable append of this size is written past the cache, if the file system can do that.
+    /// Whether a durable append of this size should be written past the cache.
     func bypassesCache(_ count: Int) -> Bool {
-        Self.directBytes.contains(count) && cachedBytes.load(ordering: .relaxed) != .max && !options.reservesSegments
+        count >= Self.directBytes.lowerBound && cachedBytes.load(ordering: .relaxed) != .max && !options.reservesSegments
     }
 
     /// Prepares the direct write of an append. With nil it must go through the cache, which then meets any error.
     func blockWrite(_ writer: borrowing SegmentTail, _ append: BegunAppend, _ batch: FrameBatch) -> BlockWrite? {
-        guard append.bypassesCache, !lacksDirectIO.load(ordering: .relaxed), let file = try? activeFile.flushed(),
+        guard append.bypassesCache, batch.byteCount <= Self.directBytes.upperBound,
+            !lacksDirectIO.load(ordering: .relaxed), let file = try? activeFile.flushed(),
             let direct = file.bypassingCache()
         else { return nil }
         let start = append.start.position
