@@ -19,7 +19,8 @@ extension SegmentedLog {
 
     /// Whether a durable append of this size should be written past the cache.
     func bypassesCache(_ count: Int) -> Bool {
-        count >= Self.directBytes.lowerBound && cachedBytes.load(ordering: .relaxed) != .max && !options.reservesSegments
+        count >= Self.directBytes.lowerBound && cachedBytes.load(ordering: .relaxed) != .max
+            && !options.reservesSegments
     }
 
     /// Prepares the direct write of an append. With nil it must go through the cache, which then meets any error.
