@@ -154,7 +154,9 @@ package struct FetchedPartitions: Sendable {
             let manner = manner(budget: budget, mayExceed: byteCount == 0)
             found = try local.read(from: offset, manner, window: window) { damaged(local.group, $0) }
             count(found, at: position, of: local)
-            if position.repeatsReadOf == nil, let next = local.readAhead(after: found, maxBytes: manner.maxBytes) {
+            if position.repeatsReadOf == nil, found.nextOffset > offset,
+                let next = local.readAhead(from: found.nextOffset, maxBytes: manner.maxBytes)
+            {
                 nextReads.append(next)
             }
         case .disk, .none: break

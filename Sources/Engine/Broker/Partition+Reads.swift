@@ -61,9 +61,11 @@ extension Partition {
         if readRecent(into: &found, manner) { return found }
         do {
             if base?.exists == true, try readBase(into: &found, below: end, manner) { return found }
-            let read = SegmentedLog.OffsetRead(log, from: found.nextOffset, maxBytes: manner.maxBytes)
-            let isLarge = min(manner.maxBytes, log.sizeOfRead(from: found.nextOffset).allBytes) >= Self.largeBytesMin
-            let window = window ?? (isLarge ? SegmentedLog.windows(for: [read], bytesMax: .max)[0] : nil)
+            if window == nil, manner.maxBytes >= Self.largeBytesMin,
+                let own = largeWindow(from: found.nextOffset, maxBytes: manner.maxBytes)
+            {
+                return try read(from: offset, manner, window: own, damaged: damaged)
+            }
             let frames = try log.readOffsets(
                 from: found.nextOffset, belowOffset: end, maxBytes: manner.maxBytes, window: window)
             guard manner.mayExceed || frames.isEmpty || Int(frames[0].header.payloadCount) <= manner.maxBytes else {
@@ -88,6 +90,12 @@ extension Partition {
         }
     }
 
+    /// Nil if the log has too little from this offset on.
+    @inline(never) private func largeWindow(from offset: UInt64, maxBytes: Int) -> ReadWindow? {
+        guard log.sizeOfRead(from: offset).allBytes >= Self.largeBytesMin else { return nil }
+        return SegmentedLog.windows(for: [.init(log, from: offset, maxBytes: maxBytes)], bytesMax: .max)[0]
+    }
+
     /// Reads the batches from `found.nextOffset` on, if they are in memory. It never blocks.
     /// - Returns: false if the disk is needed, or if the first batch does not fit.
     func readRecent(into found: inout FetchedBatches, _ manner: ReadManner) -> Bool {
@@ -105,11 +113,10 @@ extension Partition {
         return true
     }
 
-    /// The read that will follow one that has found these batches, if it is worth a read ahead.
-    func readAhead(after found: FetchedBatches, maxBytes: Int) -> (ReadsAhead.Place, SegmentedLog.OffsetRead)? {
-        let next = found.nextOffset
+    /// A consumer's next read, if it is worth a read ahead.
+    func readAhead(from next: UInt64, maxBytes: Int) -> (ReadsAhead.Place, SegmentedLog.OffsetRead)? {
         // Near the end of the log, the window would be outdated when its read comes.
-        guard maxBytes >= Self.largeBytesMin, found.byteCount > 0, next >= baseEnd, !recent.holds(next),
+        guard maxBytes >= Self.largeBytesMin, next >= baseEnd, !recent.holds(next),
             log.sizeOfRead(from: next).allBytes >= maxBytes
         else { return nil }
         return (ReadsAhead.Place(group: group, offset: next), .init(log, from: next, maxBytes: maxBytes))

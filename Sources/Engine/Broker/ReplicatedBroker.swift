@@ -115,16 +115,17 @@ package final class ReplicatedBroker: BrokerService {
             reads.submit(local.sizeOfRead(from: offset, isolation: isolation), maxBytes: bytes) { [self] admission in
                 do throws(RequestError) {
                     let allowance = try admission.get()
-                    let window = readsAhead.window(at: ReadsAhead.Place(group: local.group, offset: offset))
+                    let isLarge = allowance.maxBytes >= Partition.largeBytesMin
                     var batches = try local.read(
-                        from: offset, maxBytes: allowance.maxBytes, isolation: isolation, window: window
+                        from: offset, maxBytes: allowance.maxBytes, isolation: isolation,
+                        window: isLarge ? readsAhead.window(at: .init(group: local.group, offset: offset)) : nil
                     ) { damage in
                         inbox.post(.run { $0.noteDamage(of: local.group, "\(damage)") }, lane: .control)
                     }
                     batches.grant = allowance.keep(bytes: batches.bytes.capacity)
                     if batches.nextOffset >= batches.highWatermark { local.recent.follow(in: recent) }
-                    if let next = local.readAhead(after: batches, maxBytes: allowance.maxBytes) {
-                        readsAhead.expect([next])
+                    if isLarge, batches.nextOffset > offset {
+                        readAhead(in: local, from: batches.nextOffset, maxBytes: allowance.maxBytes)
                     }
                     completion(.success(batches))
                 } catch {
@@ -144,6 +145,10 @@ package final class ReplicatedBroker: BrokerService {
             return
         }
         read()
+    }
+
+    @inline(never) private func readAhead(in local: Partition, from offset: UInt64, maxBytes: Int) {
+        if let next = local.readAhead(from: offset, maxBytes: maxBytes) { readsAhead.expect([next]) }
     }
 
     /// Returns the readable offsets of a partition; `replica` says whether a follower may answer.

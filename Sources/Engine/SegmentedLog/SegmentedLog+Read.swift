@@ -111,14 +111,15 @@ extension SegmentedLog {
         /// How much to read at once, if the index has told that.
         var windowBytes: Int?
 
-        init(_ state: SegmentList, _ position: Int, _ indexEntry: SegmentIndex.Entry?) {
-            let segment = state.segments[position]
-            self.segment = position
-            path = segment.logPath
+        /// The segment is not named in a variable, which would copy it.
+        init(_ state: borrowing SegmentList, _ position: Int, _ indexEntry: SegmentIndex.Entry?) {
+            segment = position
+            path = state.segments[position].stem + ".log"
             file = position == state.segments.count - 1 ? state.activeFile : nil
-            start = indexEntry.map { UInt64($0.position) } ?? 0
-            end = segment.byteCount
-            before = indexEntry.map { segment.index.index(of: $0) - 1 } ?? segment.head.lastIndex
+            start = UInt64(indexEntry?.position ?? 0)
+            end = state.segments[position].byteCount
+            before = state.segments[position].index.head.lastIndex
+            if let indexEntry { before = state.segments[position].index.index(of: indexEntry) - 1 }
         }
     }
 
