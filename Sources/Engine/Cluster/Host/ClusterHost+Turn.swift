@@ -98,7 +98,7 @@ extension ClusterHost {
         }
         guard changed.contains(where: { $0.core.role == .leader }) else { return }
         reconciler.noteChange()
-        leaderships.announce(among: changed)
+        announcements.announce(among: changed)
         outbox.flush(now: now)
     }
 
@@ -123,7 +123,7 @@ extension ClusterHost {
             receive(.snapshot(message), from: peer)
         case .connected(let peer):
             liveness.noteContact(with: peer)
-            leaderships.announceSoon()
+            announcements.announceSoon()
             router.parked.retry()
         case .disconnected(let peer):
             liveness.noteDisconnected(peer)
@@ -239,7 +239,7 @@ extension ClusterHost {
     private func sendHeartbeats() {
         let others = context.otherMembers
         liveness.measureRoundTrips(to: others)
-        leaderships.repeatAnnouncements()
+        announcements.repeatAnnouncements()
         // Any control message is a sign of life, so only the peers that got none above need a heartbeat.
         outbox.addHeartbeats(to: others)
         liveness.watchQuorum()

@@ -73,6 +73,7 @@ package final class ClusterHost: HostPart {
     let fence: FeatureFence
     let router: ProposalRouter
     let leaderships: Leaderships
+    let announcements: Announcements
     let handover: Handover
     let scrubber: Scrubber
     let reconciler: MembershipReconciler
@@ -118,6 +119,7 @@ package final class ClusterHost: HostPart {
         fence = FeatureFence(context: context)
         router = ProposalRouter(context: context, groups: groups, liveness: liveness, fence: fence, seed: seed)
         leaderships = Leaderships(context: context, groups: groups, liveness: liveness)
+        announcements = Announcements(context: context, groups: groups)
         handover = Handover(
             context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router)
         scrubber = Scrubber(context: context, groups: groups)

@@ -1,4 +1,4 @@
-// Decides which node should lead a group, and tells the other nodes which groups this one leads.
+// Decides which node should lead a group.
 //
 // When many groups need a leader at once, the candidates take turns. If every node campaigned for every group, votes
 // would split, and each vote costs a durable write. The order only delays: a later candidate campaigns if the first
@@ -13,15 +13,12 @@ final class Leaderships: HostPart {
     static let quickGroupsMax: Int = 32
     /// Ticks between two candidates: enough for an election, including the writes of its votes.
     private static let staggerTicks: Int = 2
-    /// Nanoseconds between two announcements of all of a node's leaderships, unless a peer connects meanwhile.
-    static let announcementInterval: UInt64 = 5_000_000_000
     /// How long a node leads a partition before it yields to the preferred leader.
     static let preferredLeaderDelay: UInt64 = 10_000_000_000
 
     let context: HostContext
     private let groups: GroupTable
     private let liveness: Liveness
-    private var nextAnnouncement: UInt64 = 0
 
     init(context: HostContext, groups: GroupTable, liveness: Liveness) {
         (self.context, self.groups, self.liveness) = (context, groups, liveness)
@@ -177,29 +174,4 @@ final class Leaderships: HostPart {
         guard let group = groups[request.group], group.core.role == .leader else { return }
         transfer(group, to: request.target)
     }
-
-    // MARK: announcements
-
-    /// Tells all other members which of these partitions this node leads, so that a client may ask any node, even one
-    /// without a replica.
-    func announce(among groups: [Group]) {
-        let led = groups.filter { $0.core.role == .leader && $0.id >= .firstPartition }
-            .map { LedGroup(group: $0.id, term: $0.core.term) }
-        guard !led.isEmpty else { return }
-        let others = context.otherMembers
-        for start in stride(from: 0, to: led.count, by: LedGroup.countMax) {
-            let part = led[start..<min(start + LedGroup.countMax, led.count)]
-            for peer in others { outbox.add(part, to: peer) }
-        }
-    }
-
-    /// Announces all leaderships again from time to time, for nodes that were away.
-    func repeatAnnouncements() {
-        guard now >= nextAnnouncement else { return }
-        nextAnnouncement = now + Self.announcementInterval
-        announce(among: groups.all)
-    }
-
-    /// Makes the next heartbeat announce all leaderships, because a peer has connected.
-    func announceSoon() { nextAnnouncement = now }
 }
