@@ -119,11 +119,12 @@ final class Leaderships: HostPart {
     private func yieldForLag(_ group: Group) -> Bool {
         guard group.lag.nanoseconds >= ApplyLag.unfitToLead, !group.isTransferring,
             now >= group.ledSince + ApplyLag.unfitToServe,
-            let successor = successor(of: group), liveness.canLead(successor)
+            let successor = group.successor(for: group.target(orElse: desired.target), where: liveness.hasKeptUp)
         else { return false }
         // The log of a successor that keeps up is long enough, however many entries this node has proposed meanwhile.
         group.restartTenure()
-        return resign(from: group)
+        group.step(.transferLeadership(to: successor))
+        return true
     }
 
     /// Hands a group to a voter with the majority's time, if this node's clock has another.

@@ -53,6 +53,12 @@ final class Liveness: HostPart {
             && !peers.lags(peer) && !hasWrongClock(peer)
     }
 
+    /// Whether a peer can lead, and has neither lagged for seconds nor missed a heartbeat. A peer that has only just
+    /// caught up has had the same work as this node, and would lag as much under the next load.
+    func hasKeptUp(_ peer: NodeID) -> Bool {
+        canLead(peer) && isPunctual(peer) && peers.lastLag(of: peer).map { now >= $0 + ApplyLag.unfitToServe } ?? true
+    }
+
     /// Whether a node is this one, or a peer that is alive, keeps up and has disk space.
     func takesEntries(_ node: NodeID) -> Bool {
         node == member.id || isAlive(node) && !peers.lowOnSpace.contains(node) && !peers.lags(node)
@@ -253,7 +259,9 @@ final class Liveness: HostPart {
         lagging.removeAll { groups[$0].map { $0.slot.isAwake || !isBehind($0) } ?? true }
         awake.visit { if isBehind($0) { lagging.append($0.id) } }
         context.counters.applyLagMilliseconds.store(longest / 1_000_000, ordering: .relaxed)
-        let isLagging = longest >= ApplyLag.noticeable || stalls.isStorageStalled || stalls.isMaintenanceStalled
+        // The peers learn of a slow disk before the stall limit, so that they know in time whether all disks are slow.
+        let isDiskSlow = stalls.storageBusyNanoseconds > settings.storageStallLimit.value / 2
+        let isLagging = longest >= ApplyLag.noticeable || isDiskSlow || stalls.isMaintenanceStalled
         if exchange(&lags, with: isLagging) != isLagging {
             for peer in peers.alive { sendEcho(to: peer) }
         }
@@ -297,6 +305,14 @@ final class Liveness: HostPart {
         stalls.isStorageStalled && stalls.storageBusyNanoseconds > ApplyLag.unfitToServe
     }
 
+    /// Whether this node leads a group whose other voters are slow too, so that a handover would gain nothing. They may
+    /// be slow for another reason, so this does not hold for a disk that is stuck.
+    private func isStallShared(in group: Group) -> Bool {
+        group.core.role == .leader && !isStorageStuck && !stalls.isMaintenanceStalled
+            && group.core.voters.contains(where: peers.lags)
+            && group.core.voters.allSatisfy { lags($0) || !isAlive($0) }
+    }
+
     /// While the disk or the store's maintenance is stalled, resigns leaderships and prevents campaigns, except as a
     /// sole voter. Called on every tick.
     func watchStorage() {
@@ -308,7 +324,8 @@ final class Liveness: HostPart {
             let limit = settings.storageStallLimit.value / 1_000_000
             context.diagnostics.report(
                 .storageStalled,
-                "a write of the log has taken more than \(limit) ms; this node stops leading its groups")
+                "a write of the log has taken more than \(limit) ms; this node stops leading its groups, unless the "
+                    + "other replicas are slow too")
         }
         let since = environment.maintenanceStuckSince()
         let isMaintenanceNew = stalls.watchMaintenance(
@@ -325,6 +342,7 @@ final class Liveness: HostPart {
         let interval = UInt64(settings.raft.stallTicks) / 2 * settings.tickInterval
         guard stalls.isNoticeDue(now: now, isNew: isStorageNew || isMaintenanceNew, interval: interval) else { return }
         for group in groups.all where group.core.role != .follower || !group.core.isAsleep {
+            if isStallShared(in: group) { continue }
             // The core's own choice of a successor compares only the logs.
             if group.core.role == .leader, group.core.voters.contains(where: isPoorLeader),
                 let successor = group.core.successor(where: canLead)

@@ -13,6 +13,8 @@ struct PeerWatch {
         var passedOverUntil: UInt64 = 0
         var lacksController: Bool = false
         var lags: Bool = false
+        /// When the peer was last known to lag.
+        var lastLag: UInt64?
         var storesNoKeys: Bool = false
         var commitsNoKeys: Bool = false
         /// When the peer last answered an echo, which proves that this node's messages reach it. Before its first
@@ -51,12 +53,15 @@ struct PeerWatch {
 
     mutating func note(_ echo: Echo, from id: NodeID, now: UInt64) {
         guard let position = peers.firstIndex(where: { $0.id == id }) else { return }
+        if echo.lags || peers[position].lags { peers[position].lastLag = now }
         (peers[position].lacksController, peers[position].lags) = (echo.lacksController, echo.lags)
         (peers[position].storesNoKeys, peers[position].commitsNoKeys) = (echo.storesNoKeys, echo.commitsNoKeys)
         if echo.isAnswer { peers[position].lastAnswer = now }
     }
 
     func lags(_ id: NodeID) -> Bool { peers.contains { $0.id == id && $0.lags } }
+
+    func lastLag(of id: NodeID) -> UInt64? { peers.first { $0.id == id }?.lastLag }
 
     /// Whether a peer is alive, and has not said that it can't store entries of the keys.
     func storesKeys(_ id: NodeID) -> Bool { peers.contains { $0.id == id && !$0.isLost && !$0.storesNoKeys } }
