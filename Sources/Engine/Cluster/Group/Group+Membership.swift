@@ -66,14 +66,14 @@ extension Group {
         }
     }
 
-    /// The target, if this node leads, the group has reached it, and the controller waits for that. Every
-    /// voter must have the last change and enough time to learn of its commit. Otherwise a voter could ask deleted
-    /// replicas for votes.
+    /// The target, if this node leads, the group has reached it, and the controller waits for that. A majority of
+    /// the voters must have the last change and enough time to learn of its commit. Any later majority then has a
+    /// candidate that needs no vote of a deleted replica.
     var targetToReport: GroupTarget? {
         guard core.role == .leader, let target = members.assigned, target.isAwaited || !target.leaving.isEmpty,
             members.hasReached(target),
             context.now >= members.reachedAt + MembershipReconciler.settledTime,
-            target.voters.allSatisfy({ core.matchIndex(of: $0) ?? 0 >= members.lastChange })
+            target.voters.count(where: { core.matchIndex(of: $0) ?? 0 >= members.lastChange }) > target.voters.count / 2
         else { return nil }
         return target
     }
