@@ -142,7 +142,8 @@ import Testing
             caughtUp: Bool, mayAdd: Bool = true, gone: Bool = false, leader: NodeID = nodes[0]
         ) -> MembershipStep {
             GroupMembers.nextStep(
-                from: current, to: target, leader: leader, mayRemove: true, mayAdd: mayAdd, isGone: { _ in gone }
+                from: current, to: target, leader: leader, mayRemove: true, mayAdd: { _ in mayAdd },
+                isGone: { _ in gone }
             ) { current.voters.contains($0) || caughtUp }
         }
         #expect(step(caughtUp: false, mayAdd: false) == .nothing, "few partitions fill up replicas at a time")

@@ -72,7 +72,7 @@ package struct Progress: Hashable, Sendable {
     private var attempt: UInt64 = 1
     /// The log reader is fetching the entries that this member needs, or the host holds them back.
     var awaitsEntries = false
-    /// The host's bound on the bytes in flight; see `RaftCore.allow(_:toFollower:)`.
+    /// The host's bound on the bytes in flight; see `RaftCore.allow(_:toFollower:)`. Negative if none may be sent.
     var allowedBytes: Int = .max
     /// Whether the leader has had contact with the member since the last quorum check.
     package var recentActive = false

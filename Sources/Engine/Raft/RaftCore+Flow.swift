@@ -11,6 +11,7 @@ extension RaftCore {
         package let bytes: Int
         /// Whether entries from `next` on wait for ``Input/entriesAvailable``.
         package let awaitsEntries: Bool
+        package let isVoter: Bool
     }
 
     /// This many bytes may always be in flight to a member, so that small writes never wait for those of other groups.
@@ -23,7 +24,8 @@ extension RaftCore {
         let slot = slot(ofFollower: number)
         return Flow(
             member: progress[slot].id, match: progress[slot].match, next: progress[slot].next,
-            bytes: progress[slot].window.bytes, awaitsEntries: progress[slot].awaitsEntries)
+            bytes: progress[slot].window.bytes, awaitsEntries: progress[slot].awaitsEntries,
+            isVoter: progress[slot].isVoter)
     }
 
     /// Allows `bytes` more in flight than now, and one entry beyond that. Without any, entries wait as if they were on
@@ -32,6 +34,9 @@ extension RaftCore {
         let slot = slot(ofFollower: number)
         progress[slot].allowedBytes = bytes > 0 ? progress[slot].window.bytes + bytes : 0
     }
+
+    /// Allows no more entries, not even the few bytes that ``allow(_:toFollower:)`` always lets pass.
+    package mutating func hold(follower number: Int) { progress[slot(ofFollower: number)].allowedBytes = -1 }
 
     private func slot(ofFollower number: Int) -> Int { slot(of: id) ?? .max <= number ? number + 1 : number }
 }

@@ -74,7 +74,9 @@ extension RaftCore {
             }
             for entry in entries { bytes += Int(entry.byteCount) }
             if isProbe && bytes > Self.probeBytesMax { (entries, bytes) = (EntryHeaders(), 0) }
-            if !isProbe, open <= 0, progress[slot].window.bytes + bytes > Self.unheldBytesMax {
+            if !isProbe, open <= 0,
+                progress[slot].allowedBytes < 0 || progress[slot].window.bytes + bytes > Self.unheldBytesMax
+            {
                 (entries, bytes, progress[slot].awaitsEntries) = (EntryHeaders(), 0, true)
             }
             // While entries are throttled, an empty append is only needed to reveal the loss of earlier ones.

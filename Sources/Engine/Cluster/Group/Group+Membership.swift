@@ -25,17 +25,17 @@ extension Group {
     /// - Parameters:
     ///   - all: the target of a group without assigned nodes.
     ///   - mayRemove: whether a removal may be proposed yet.
-    ///   - mayAdd: whether another replica may start to catch up.
+    ///   - mayAdd: tells whether a replica on a node may start to catch up.
     ///   - isGone: tells whether a node has left the cluster.
     ///   - isAlive: tells whether a node is this one or in contact with it.
     ///   - isFit: tells whether a node can take entries now.
     ///   - isWhole: tells whether this replica's files were checked since it leads and the move began.
-    /// - Returns: true if the step adds a replica.
+    /// - Returns: the change that was proposed, if any.
     func reconcile(
-        orElse all: GroupTarget, mayRemove: Bool, mayAdd: Bool, isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool,
+        orElse all: GroupTarget, mayRemove: Bool, mayAdd: (NodeID) -> Bool, isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool,
         isFit: (NodeID) -> Bool, isWhole: () -> Bool
-    ) -> Bool {
-        guard core.role == .leader, !isTransferring else { return false }
+    ) -> ConfigurationChange? {
+        guard core.role == .leader, !isTransferring, !isChangingMembers else { return nil }
         let target = target(orElse: all)
         // A damaged leader drops no replica. It still promotes the new ones, as one may be the last that is whole.
         let mayRemove = mayRemove && (damage == nil || target.leaving.isEmpty)
@@ -49,21 +49,23 @@ extension Group {
             let dropsReplica = change.steps.contains { $0.operation == .remove && target.leaving.contains($0.node) }
             if dropsReplica, snapshots != nil, !isWhole() { break }
             propose(change, version: target.version)
-            return change.steps.contains { !core.configuration.members.contains($0.node) }
+            return change
         case .stepAside:
-            if let successor = successor(for: target, where: isAlive) { self.step(.transferLeadership(to: successor)) }
+            let preferred = successor(for: target) { $0 == target.preferredLeader && isFit($0) }
+            if let successor = preferred ?? successor(for: target, where: isAlive) {
+                self.step(.transferLeadership(to: successor))
+            }
         }
-        return false
+        return nil
     }
 
-    /// Whether a future voter is catching up from this leader. A learner whose node is down does not count.
-    func isFillingReplica(orElse all: GroupTarget) -> Bool {
-        guard core.role == .leader, !core.configuration.learners.isEmpty else { return false }
-        let target = target(orElse: all)
-        return core.progress.contains { learner in
-            learner.isLive && core.configuration.learners.contains(learner.id)
-                && target.voters.contains(learner.id)
-        }
+    /// Whether a change of the members is in the log, and is not applied yet.
+    var isChangingMembers: Bool { ask { !$0.configurationEntries.isEmpty } }
+
+    /// The new replicas to which this leader copies its log. One that does not answer is left out.
+    var fillingReplicas: [NodeID] {
+        guard ask({ !$0.configuration.learners.isEmpty }) else { return [] }
+        return core.progress.filter { $0.isLive && followers.isCopying(to: $0.id) }.map(\.id)
     }
 
     /// The target, if this node leads, the group has reached it, and the controller waits for that. A majority of

@@ -113,6 +113,7 @@ final class Group {
         followers.limit(&core)
         catchUpTicks()
         let first = try core.propose(entries, log: log, into: &ready)
+        followers.noteAppended(entries)
         followers.count(&core, of: self)
         schedule.touch(self)
         absorb(frames: frame(first))

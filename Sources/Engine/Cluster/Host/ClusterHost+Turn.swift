@@ -20,7 +20,10 @@ extension ClusterHost {
         if !needsNoTicks { ticks.resume(now: now) }
         if failure == nil { ticks.runDue(now: now, tick) }
         events.bulk.moveEach { handle($0) }
-        if failure == nil { windows.serve() }
+        if failure == nil {
+            copyPace.serve(now: now)
+            windows.serve()
+        }
         schedule.releaseDelayed(now: now)
         schedule.withTurn { run($0) }
         guard failure == nil else { return now + settings.tickInterval }
@@ -219,6 +222,7 @@ extension ClusterHost {
         if disks.watchDisks() { reconciler.noteChange() }
         schedule.dropSleeping()
         schedule.awake.visit { if !$0.slot.skipsTick() { $0.tick() } }
+        for peer in copyPace.tick(now: now) { liveness.sendEcho(to: peer) }
         groups.tickSnapshots()
         for (id, reason) in diagnosis.tick() { reopen(id, .unchanged, because: reason) }
         for (id, reason) in repairs.tick() { reopen(id, .replayed, because: reason) }

@@ -61,6 +61,7 @@ package final class ClusterHost: HostPart {
     let schedule: GroupSchedule
     let outbox: Outbox
     let windows: SendWindows
+    let copyPace: CopyPace
     let environment: any HostEnvironment
     /// The events and the storage requests of the running turn. Empty between turns, which reuse their space.
     var events: HostInbox.Events = HostInbox.Events()
@@ -112,6 +113,7 @@ package final class ClusterHost: HostPart {
             member: member, members: members, founders: founders, settings: settings, environment: environment,
             inbox: inbox)
         (schedule, outbox, windows, self.environment) = (context.schedule, context.outbox, context.windows, environment)
+        copyPace = context.copyPace
         ticks = TickClock(interval: settings.tickInterval)
         groups = GroupTable(context: context)
         liveness = Liveness(context: context, groups: groups)
@@ -140,6 +142,7 @@ package final class ClusterHost: HostPart {
         // Break the reference cycle: group, context, schedule or window, group.
         schedule.removeAll()
         windows.removeAll()
+        copyPace.removeAll()
     }
 
     /// Installs the callbacks of the component that opens the groups' files. All run on the host's thread.
@@ -277,6 +280,12 @@ package final class ClusterHost: HostPart {
         groups[id]?.members.assign(target, now: now)
         reconciler.noteChange()
     }
+
+    /// The bytes a second at which this node copies to new replicas, and at which it receives such copies.
+    package var copyRate: UInt64 { copyPace.bytesPerSecond }
+
+    /// Adopts the ``copyRate`` from the controller's log; nil is the default. Call it on the host's thread.
+    package func adoptCopyRate(_ rate: UInt64?) { copyPace.setRate(rate) }
 
     /// Records the feature level that a member announced in a handshake. Call it on the host's thread.
     package func noteSupport(of node: NodeID, level: UInt32) { fence.note(level, of: node) }

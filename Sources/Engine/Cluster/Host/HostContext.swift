@@ -12,6 +12,7 @@ final class HostContext {
     let environment: any HostEnvironment
     let outbox: Outbox
     let windows: SendWindows
+    let copyPace: CopyPace = CopyPace()
     let logMemory: LogMemory
     let replayReads: ReplayReads
     let schedule = GroupSchedule()

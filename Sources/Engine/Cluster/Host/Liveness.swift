@@ -133,7 +133,9 @@ final class Liveness: HostPart {
             lacksController: lacksController, lags: lags,
             storesNoKeys: groups[.keyValue] == nil || isStorageStuck, commitsNoKeys: stalls.areCommitsStalled,
             wallTime: UInt64(clamping: settings.clock?.wall() ?? 0),
-            agreedTime: UInt64(clamping: clocks.lastAgreed.map { $0 + Int64(now / 1_000_000) } ?? 0))
+            agreedTime: UInt64(clamping: clocks.lastAgreed.map { $0 + Int64(now / 1_000_000) } ?? 0),
+            copies: context.copyPace.copies(to: peer, now: now),
+            otherSenders: UInt8(clamping: context.copyPace.senderCount(besides: peer, now: now)))
         outbox.add(echo, from: member.id, to: peer)
     }
 
@@ -141,6 +143,7 @@ final class Liveness: HostPart {
     func note(_ echo: Echo, from peer: NodeID) -> Bool {
         peers.note(isDiskLow: echo.isDiskLow, peer)
         peers.note(echo, from: peer, now: now)
+        context.copyPace.note(echo, from: peer, now: now)
         guard echo.isAnswer else { return false }
         roundTrips.note(answerTo: echo.time, from: peer, now: now)
         compareClock(echo, of: peer)

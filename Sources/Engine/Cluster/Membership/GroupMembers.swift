@@ -62,13 +62,13 @@ final class GroupMembers {
     /// - Parameters:
     ///   - applied: the applied index, which determines the current members.
     ///   - mayRemove: whether a removal may be proposed yet.
-    ///   - mayAdd: whether another replica may start to catch up.
+    ///   - mayAdd: tells whether a replica on a node may start to catch up.
     ///   - isGone: tells whether a node has left the cluster. Its removal need not wait for a replacement.
     ///   - isAlive: tells whether a node is this one or in contact with it.
     ///   - isFit: tells whether a node can take entries now.
     func nextStep(
-        towards target: GroupTarget, core: RaftCore, applied: LogIndex, mayRemove: Bool, mayAdd: Bool, now: UInt64,
-        isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool, isFit: (NodeID) -> Bool
+        towards target: GroupTarget, core: RaftCore, applied: LogIndex, mayRemove: Bool, mayAdd: (NodeID) -> Bool,
+        now: UInt64, isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool, isFit: (NodeID) -> Bool
     ) -> MembershipStep {
         guard !hasReached(target), target.version >= history.membership(asOf: applied).version else { return .nothing }
         // With a short log, every learner would count as nearly caught up. So a learner must also have all entries up
@@ -102,13 +102,13 @@ final class GroupMembers {
     /// moves away stays until its replacement votes. A member keeps its vote while the voters that stay have no live
     /// majority.
     static func nextStep(
-        from current: Configuration, to target: GroupTarget, leader: NodeID, mayRemove: Bool, mayAdd: Bool = true,
-        isGone: (NodeID) -> Bool = { _ in true }, isAlive: (NodeID) -> Bool = { _ in true },
+        from current: Configuration, to target: GroupTarget, leader: NodeID, mayRemove: Bool,
+        mayAdd: (NodeID) -> Bool = { _ in true }, isGone: (NodeID) -> Bool = { _ in true }, isAlive: (NodeID) -> Bool = { _ in true },
         isCaughtUp: (NodeID) -> Bool
     ) -> MembershipStep {
         if current.isJoint { return .nothing }
         let present = current.members
-        if mayAdd, let newcomer = (target.voters + target.learners).first(where: { !present.contains($0) }) {
+        if let newcomer = (target.voters + target.learners).first(where: { !present.contains($0) && mayAdd($0) }) {
             return .change(ConfigurationChange([.init(.addLearner, newcomer)]))
         }
         var steps: [ConfigurationChange.Step] = []

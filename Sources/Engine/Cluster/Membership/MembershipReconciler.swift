@@ -30,8 +30,12 @@ final class MembershipReconciler: HostPart {
     static let lastAnswersTime: UInt64 = 1_000_000_000
     /// The retry interval for reporting a new address or reached targets to the controller.
     static let recordInterval: UInt64 = 500_000_000
-    /// The most partitions per leader whose new replicas catch up at the same time. The other partitions wait.
+    /// The most new replicas on one node that a leader fills at the same time. The other partitions wait.
     static let fillingMax: Int = 4
+    /// The most partitions whose changes of members a leader has in flight. Each costs several syncs on each replica.
+    static let changesMax: Int = 16
+    /// Nanoseconds after which a change no longer counts as in flight, so that a group that can't commit delays no other.
+    static let changeTime: UInt64 = 1_000_000_000
     /// How long a group stays at its target before old replicas are deleted, so that all members learn of the change.
     static let settledTime: UInt64 = 1_000_000_000
     /// The most transfers to preferred leaders per check.
@@ -48,6 +52,8 @@ final class MembershipReconciler: HostPart {
     private var removalsDue: UInt64 = 0
     private var nextMove: UInt64 = 0
     private var nextReport: UInt64 = 0
+    /// The partitions' changes that are in flight, with the nodes that they add.
+    private var changes: [(group: GroupID, since: UInt64, newcomer: NodeID?)] = []
 
     init(
         context: HostContext, groups: GroupTable, liveness: Liveness, leaderships: Leaderships, router: ProposalRouter,
@@ -86,24 +92,36 @@ final class MembershipReconciler: HostPart {
         return desired.departs(now: now, isGone: isGone, isNeeded: isNeeded)
     }
 
-    /// Takes the next step in each group led here. Only a few partitions add replicas at a time, to leave disk and
-    /// network bandwidth for clients.
+    /// Takes the next step in each group led here. Only a few partitions change at a time, to leave the disk to clients.
     /// - Returns: true if all groups led here have their desired members and none needs another leader.
     private func reconcileGroups(mayYield: Bool) -> Bool {
         let (declared, all) = (desired.declared, desired.target)
         let led = groups.all.filter { $0.core.role == .leader }
-        var filling = led.count { $0.id >= .firstPartition && $0.isFillingReplica(orElse: all) }
+        changes.removeAll { now >= $0.since + Self.changeTime || groups[$0.group]?.isChangingMembers != true }
+        var filling: [NodeID: Int] = [:]
+        for node in led.lazy.filter({ $0.id >= .firstPartition }).flatMap(\.fillingReplicas) {
+            filling[node, default: 0] += 1
+        }
+        for node in changes.compactMap(\.newcomer) { filling[node, default: 0] += 1 }
         var yields = 0
         var areSettled = true
         for group in led {
             let isPartition = group.id >= .firstPartition
-            let mayAdd = !isPartition || filling < Self.fillingMax || group.isFillingReplica(orElse: all)
-            if group.members.assigned != nil || declared.version > 0 {
-                let isFilled = group.reconcile(
+            func mayAdd(_ node: NodeID) -> Bool {
+                !isPartition || filling[node] ?? 0 < Self.fillingMax && liveness.isAlive(node)
+            }
+            if isPartition, changes.count >= Self.changesMax {
+                areSettled = false
+            } else if group.members.assigned != nil || declared.version > 0 {
+                let change = group.reconcile(
                     orElse: all, mayRemove: group.id != .controller || now >= removalsDue, mayAdd: mayAdd,
                     isGone: { declared.member($0) == nil }, isAlive: liveness.isAlive, isFit: liveness.takesEntries,
                     isWhole: { scrubber.proves(group, since: max(group.members.assignedAt, group.ledSince)) })
-                if isPartition, isFilled { filling += 1 }
+                if isPartition, let change, group.isChangingMembers {
+                    let newcomer = change.steps.first { !group.core.configuration.members.contains($0.node) }?.node
+                    changes.append((group.id, now, newcomer))
+                    if let newcomer { filling[newcomer, default: 0] += 1 }
+                }
                 if !group.members.hasReached(group.target(orElse: all)) { areSettled = false }
             }
             if mayYield, yields < Self.yieldsMax, leaderships.yieldIfDue(group) { yields += 1 }

@@ -1,5 +1,6 @@
 // A leader's use of the node's ``SendWindows``. It tells the core how much it may send to each follower, counts what
 // the core has sent, and reads the entries that are only on disk. Those are sent when they arrive, and are never kept.
+// A new replica also needs grants of the node's ``CopyPace``, until it has been sent the whole log.
 import Raft
 import SegmentedLog
 
@@ -24,8 +25,15 @@ final class FollowerLinks {
         var isStalled: Bool = false
         /// The time until which reads pause after a failure.
         var pausedUntil: UInt64?
+        /// Whether the follower is to become a voter, in a group whose copies are paced.
+        var isNewcomer: Bool = false
+        var hasCaughtUp: Bool = false
+        /// Whether the follower gets entries only for its credit: grants, and the bytes that were appended meanwhile.
+        var isPaced: Bool = false
+        var creditBytes: Int = 0
+        var awaitsGrant: Bool = false
 
-        var mayUseQuota: Bool { !isStalled && readBytes == 0 && pausedUntil == nil }
+        var mayUseQuota: Bool { !isStalled && readBytes == 0 && pausedUntil == nil && (!isPaced || creditBytes > 0) }
     }
 
     private let context: HostContext
@@ -41,6 +49,10 @@ final class FollowerLinks {
     func limit(_ core: inout RaftCore) {
         for place in links.indices {
             let quota = exchange(&links[place].quotaBytes, with: 0)
+            if links[place].isPaced, quota == 0 {
+                core.hold(follower: place)
+                continue
+            }
             let open = links[place].isStalled ? 0 : links[place].window.openBytes
             core.allow(quota > 0 ? quota : open, toFollower: place)
         }
@@ -59,25 +71,37 @@ final class FollowerLinks {
             let sent = links[place].isStalled ? 0 : flow.bytes
             let more = sent - exchange(&links[place].sentBytes, with: sent)
             if more != 0 { links[place].window.change(by: more) }
-            if flow.awaitsEntries, !links[place].isQueued, links[place].mayUseQuota {
-                links[place].isQueued = true
-                context.windows.enqueue(group, in: links[place].window)
+            if !flow.isVoter || links[place].isPaced {
+                pace(place, flow, sentBytes: max(more, 0), isAllSent: flow.next > core.lastIndex, of: group)
             }
+            if flow.awaitsEntries { enqueue(place, of: group) }
         }
+    }
+
+    private func enqueue(_ place: Int, of group: Group) {
+        guard !links[place].isQueued, links[place].mayUseQuota else { return }
+        links[place].isQueued = true
+        context.windows.enqueue(group, in: links[place].window)
     }
 
     /// Follows a change of the members or of the role.
     private func relink(_ core: inout RaftCore, of group: Group) {
         let peers = (0..<core.followerCount).map { core.flow(toFollower: $0).member }
         for link in links where !peers.contains(link.peer) { release(link, of: group) }
+        // A joining node needs the controller before it can do anything else, and that group is small.
+        let newcomers = group.id == .controller ? [] : group.target(orElse: context.desired.target).voters
         links = peers.map { peer in
-            links.first { $0.peer == peer } ?? Link(peer: peer, window: context.windows.window(to: peer, for: group.id))
+            links.first { $0.peer == peer }
+                ?? Link(
+                    peer: peer, window: context.windows.window(to: peer, for: group.id),
+                    isNewcomer: newcomers.contains(peer))
         }
     }
 
     private func release(_ link: Link, of group: Group) {
         link.window.change(by: -link.sentBytes - link.readBytes)
         if link.isQueued { link.window.remove(group) }
+        if link.isPaced { leavePace(link, of: group) }
     }
 
     /// Leaves the windows, because the group closes.
@@ -97,6 +121,52 @@ final class FollowerLinks {
         count(&core, of: group)
     }
 
+    // MARK: the pace of copies
+
+    /// Whether a follower is a new replica that has yet to be sent the whole log.
+    func isCopying(to peer: NodeID) -> Bool { links.contains { $0.peer == peer && $0.isPaced } }
+
+    /// Charges a learner for what it was sent, and asks for the next grant.
+    @inline(never)
+    private func pace(_ place: Int, _ flow: RaftCore.Flow, sentBytes: Int, isAllSent: Bool, of group: Group) {
+        var link = links[place]
+        if link.isPaced { link.creditBytes -= sentBytes }
+        link.hasCaughtUp = flow.match > 0 && (link.hasCaughtUp || isAllSent)
+        let isPaced = link.isNewcomer && !flow.isVoter && !link.hasCaughtUp
+        if link.isPaced, !isPaced {
+            leavePace(link, of: group)
+            (link.creditBytes, link.awaitsGrant) = (0, false)
+        } else if isPaced, flow.awaitsEntries, link.creditBytes <= 0, !link.awaitsGrant {
+            link.awaitsGrant = true
+            context.copyPace.enqueue(group, for: link.peer)
+        }
+        link.isPaced = isPaced
+        links[place] = link
+    }
+
+    private func leavePace(_ link: Link, of group: Group) {
+        if link.awaitsGrant { context.copyPace.remove(group, for: link.peer) }
+        context.copyPace.spend(-link.creditBytes, on: link.peer)
+    }
+
+    /// Raises a follower's credit to `bytes`, and returns what that has cost.
+    func grant(_ bytes: Int, for peer: NodeID, in group: Group) -> Int {
+        guard let place = links.firstIndex(where: { $0.peer == peer }) else { return 0 }
+        let cost = max(bytes - links[place].creditBytes, 0)
+        links[place].creditBytes += cost
+        links[place].awaitsGrant = false
+        enqueue(place, of: group)
+        return cost
+    }
+
+    /// New entries don't count towards the pace, or a busy partition would never finish its move.
+    func noteAppended(_ entries: [ProposedEntry]) {
+        for place in links.indices where links[place].isPaced {
+            let credit = entries.reduce(links[place].creditBytes) { $0 + Int($1.byteCount) }
+            links[place].creditBytes = min(credit, SendWindows.bytesMax)
+        }
+    }
+
     // MARK: quotas and reads
 
     /// Sends up to `bytes` to a follower that waits, or begins to read its entries.
@@ -105,11 +175,12 @@ final class FollowerLinks {
         links[place].isQueued = false
         let flow = group.ask { $0.flow(toFollower: place) }
         guard flow.awaitsEntries, links[place].mayUseQuota else { return }
+        let credit = links[place].isPaced ? links[place].creditBytes : .max
         guard group.log.isOnlyOnDisk(flow.next) else {
-            links[place].quotaBytes = bytes
+            links[place].quotaBytes = min(bytes, credit)
             return group.step(.entriesAvailable)
         }
-        let bytesMax = links[place].window.quotaBytes
+        let bytesMax = min(links[place].window.quotaBytes, max(credit, SendWindows.bytesMin))
         links[place].readBytes = bytesMax
         links[place].window.change(by: bytesMax)
         context.environment.fetch(

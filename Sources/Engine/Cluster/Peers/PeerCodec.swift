@@ -43,6 +43,10 @@ struct Echo: Hashable {
     var wallTime: UInt64 = 0
     /// The time on which a majority has last agreed, continued by the sender's monotonic clock; 0 if it knows none.
     var agreedTime: UInt64 = 0
+    /// The sender copies to new replicas on the receiver's node.
+    var copies: Bool = false
+    /// The number of nodes, other than the receiver, that copy to new replicas on the sender's node.
+    var otherSenders: UInt8 = 0
 }
 
 /// A group that the sender of a message leads, and in which term.
@@ -173,7 +177,8 @@ enum PeerCodec {
         message.force = echo.isFarewell
         message.commit = echo.lacksController ? 1 : 0
         message.index = echo.lags ? 1 : 0
-        message.term = (echo.storesNoKeys ? 1 : 0) | (echo.commitsNoKeys ? 2 : 0)
+        message.term = (echo.storesNoKeys ? 1 : 0) | (echo.commitsNoKeys ? 2 : 0) | (echo.copies ? 4 : 0)
+        message.term |= UInt64(echo.otherSenders) << 8
         message.rejectHint = min(echo.wallTime, PeerCodecLimits.positionMax)
         message.logTerm = min(echo.agreedTime, PeerCodecLimits.positionMax)
         encode(message, group: .echo, frames: nil, into: &writer)
@@ -363,7 +368,8 @@ enum PeerCodec {
                     time: message.context, isAnswer: kind == .heartbeatResponse, isDiskLow: message.reject,
                     isFarewell: message.force, lacksController: message.commit == 1, lags: message.index == 1,
                     storesNoKeys: message.term & 1 != 0, commitsNoKeys: message.term & 2 != 0,
-                    wallTime: message.rejectHint, agreedTime: message.logTerm))
+                    wallTime: message.rejectHint, agreedTime: message.logTerm, copies: message.term & 4 != 0,
+                    otherSenders: UInt8(truncatingIfNeeded: message.term >> 8)))
         }
         guard range.count > headBytes else { return .raft(group, message, nil) }
         // No overflow: the index is at most `positionMax`.

@@ -75,7 +75,7 @@ final class GroupSnapshots {
             return
         }
         var effects = SnapshotEffects()
-        sender.tick(now: context.now, leadership: leadership(of: group), into: &effects)
+        atPace(in: group) { sender.tick(now: context.now, leadership: leadership(of: group), into: &effects) }
         receiver.tick(now: context.now, into: &effects)
         if trimmer.isDue(now: context.now) { trimLog(of: group, into: &effects) }
         carryOut(effects, in: group)
@@ -94,9 +94,20 @@ final class GroupSnapshots {
         case .chunk(let chunk):
             receiver.receive(chunk, transfer: message.transfer, from: peer, now: context.now, into: &effects)
         case .want, .received, .finished:
-            sender.receive(message, from: peer, now: context.now, into: &effects)
+            atPace(in: group) { sender.receive(message, from: peer, now: context.now, into: &effects) }
         }
         carryOut(effects, in: group)
+    }
+
+    /// Lets the sender take a step within the node's ``CopyPace``, unless a voter receives the snapshot or waits behind it.
+    private func atPace(in group: Group, _ step: () -> Void) {
+        guard let peer = sender.peer, group.id != .controller,
+            !(sender.waiting + [peer]).contains(where: group.core.configuration.allVoters.contains)
+        else { return step() }
+        let allowed = context.copyPace.allowance(for: peer, now: context.now)
+        sender.allowedBytes = allowed
+        step()
+        context.copyPace.spend(allowed - exchange(&sender.allowedBytes, with: .max), on: peer)
     }
 
     /// Handles the outcome of a background task.

@@ -32,7 +32,7 @@ struct SnapshotSender {
 
     private let source: SnapshotSource
     /// Members that wait for their transfer to begin.
-    private var waiting: [NodeID] = []
+    private(set) var waiting: [NodeID] = []
     private var transfer: OutgoingSnapshot? {
         didSet {
             if (oldValue == nil) != (transfer == nil) { source.store.sending(transfer != nil) }
@@ -45,6 +45,8 @@ struct SnapshotSender {
     /// Bytes that may be read for sending now, as of `refilledAt`.
     private var budget: UInt64 = 0
     private var refilledAt: UInt64 = 0
+    /// What is left of the bytes that the node's ``CopyPace`` allows. The last chunk may make it negative.
+    var allowedBytes: Int = .max
     /// No transfer begins before this time, after one that would fail again.
     private var pausedUntil: UInt64 = 0
     /// The timeouts for which a transfer may stand still while others wait. It grows with each one that gives way, so
@@ -59,6 +61,9 @@ struct SnapshotSender {
 
     /// Whether no transfer is running or queued, and no checkpoint is kept.
     var isIdle: Bool { transfer == nil && waiting.isEmpty && checkpoint == nil && !isCheckpointing }
+
+    /// The member of the running transfer.
+    var peer: NodeID? { transfer?.peer }
 
     /// Bytes that the member still lacks; nil without a transfer.
     var remainingBytes: UInt64? { transfer?.remainingBytes }
@@ -248,9 +253,10 @@ struct SnapshotSender {
         budget = min(budget + UInt64(earned), capacity)
         refilledAt = now
         while budget >= UInt64(min(settings.chunkBytes, settings.windowBytes)), transfer.bytesUnderWay < capacity,
-            let range = transfer.nextChunk(bytesMax: settings.chunkBytes)
+            allowedBytes > 0, let range = transfer.nextChunk(bytesMax: settings.chunkBytes)
         {
             budget -= min(budget, UInt64(range.count))
+            allowedBytes -= range.count
             effects.tasks.append(read(range, of: transfer))
         }
         self.transfer = transfer
