@@ -23,7 +23,7 @@ import Testing
         node.host.connect(
             nameOfGroup: { $0 == Self.first ? "events-0" : $0.description }, reopen: { _, _ in nil },
             outageObserver: { _, outage in outages.withLock { $0.append(outage) } },
-            leaderObserver: { _, _, _ in }, targetsReached: { _ in })
+            leaderObserver: { _, _ in }, targetsReached: { _ in })
         node.run(turns: 100)
         let good = node.propose([1], to: Self.first)
         node.run()
@@ -135,7 +135,7 @@ import Testing
         let opened = Mutex(0)
         node.host.connect(
             nameOfGroup: \.description, reopen: { _, _ in { opened.withLock { $0 += 1 } } },
-            outageObserver: { _, _ in }, leaderObserver: { _, _, _ in }, targetsReached: { _ in })
+            outageObserver: { _, _ in }, leaderObserver: { _, _ in }, targetsReached: { _ in })
         node.run(turns: 100)
         _ = node.propose([9], to: Self.first)
         node.run(turns: 1)

@@ -181,8 +181,8 @@ package struct PartitionDescription: Hashable, Sendable {
     package var isLedHere = false
     /// Whether this node has lost contact with ``leader``, which is then only a guess.
     package var isLeaderLost = false
-    /// The in-sync replicas: the leader, and every replica that this node does not know to be behind or unreachable.
-    /// Only the leader knows which replicas are behind.
+    /// The in-sync replicas: the leader, and those that it has last reported as keeping up, unless this node can't reach
+    /// them. A replica that is moving away may be among them.
     package var inSync: [String] = []
     /// The move that is under way: the nodes that get a replica, and the nodes that give theirs up. Nil without a move.
     package var move: Move?

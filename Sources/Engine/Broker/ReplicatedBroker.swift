@@ -232,7 +232,7 @@ package final class ReplicatedBroker: BrokerService {
                 partitions: (0..<record.partitionCount).map { describe($0, of: record, isConfirmed) })
         }
         let all = members.current.members.map(\.member)
-        let silent = inbox.counters.missingReplicas.withLock { $0.silent }
+        let silent = silentMembers
         var cluster = ClusterDescription(
             clusterID: clusterID, members: all.map(\.memberAddress), controller: leader(of: .controller), topics: topics
         )
@@ -264,18 +264,20 @@ package final class ReplicatedBroker: BrokerService {
         if topic.settings.compacts || local?.baseEnd ?? 0 > 0 { description.cleaning = local?.cleaningStatus }
         description.isLedHere = status?.role == .leader && description.leader != nil
         description.isLeaderLost = statuses.isLeaderLost(of: record.group)
-        let missing = inbox.counters.missingReplicas.withLock { $0 }
-        let isAway = statuses.outage(of: record.group) != nil
-        description.inSync = replicas.filter { node in
-            node == led?.leader || !missing.contains(node, of: record.group) && !(isAway && node == member.id)
+        let (silent, isAway) = (silentMembers, description.problem != nil)
+        let kept = !record.isMoving ? replicas : record.origin.isEmpty ? record.founders : record.origin
+        let copies = statuses.replicas(of: record.group)?.inSync ?? kept
+        description.inSync = (replicas + record.leaving).filter { node in
+            node == led?.leader || copies.contains(node) && !silent.contains(node) && !(isAway && node == member.id)
         }.map(name)
         if record.isMoving {
-            let kept = record.origin.isEmpty ? record.founders : record.origin
             description.move = PartitionDescription.Move(
                 adding: replicas.filter { !kept.contains($0) }.map(name), leaving: record.leaving.map(name))
         }
         return description
     }
+
+    var silentMembers: [NodeID] { inbox.counters.silentMembers.withLock { $0 } }
 
     func leader(of group: GroupID) -> MemberAddress? { members.address(of: statuses.leader(of: group)) }
 

@@ -216,8 +216,9 @@ package final class Node {
             // Wake the consumers that wait on a partition that is out of service.
             if outage != nil { topics.partition(group)?.endWaiting() }
             if group == .keyValue { keys()?.note(isOutOfService: outage != nil) }
-        } leaderObserver: { group, term, leader in
-            statuses.note(leader: leader, of: group, term: term)
+        } leaderObserver: { [own = host.member.id] led, leader in
+            statuses.note(led)
+            if leader != own { statuses.note(leader: leader, of: led.group, term: led.term) }
         } targetsReached: { groups in
             let command = ControllerCommand.topics(.reached(groups))
             inbox.post(.propose(.controller, Proposal(command)))

@@ -27,7 +27,7 @@ extension ClusterHost {
         case .rebuildRequest(let request): witness.answer(request, from: peer)
         case .rebuildAnswer(let answer):
             if let reason = repairs.note(answer, from: peer) { reopen(answer.group, .rebuilt, because: reason) }
-        case .leads(let led): for item in led { context.callbacks.leaderObserver(item.group, item.term, peer) }
+        case .leads(let led): for item in led { context.callbacks.leaderObserver(item, peer) }
         }
     }
 

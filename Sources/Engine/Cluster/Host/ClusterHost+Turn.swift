@@ -243,7 +243,7 @@ extension ClusterHost {
     private func sendHeartbeats() {
         let others = context.otherMembers
         liveness.measureRoundTrips(to: others)
-        announcements.repeatAnnouncements()
+        announcements.tick()
         // Any control message is a sign of life, so only the peers that got none above need a heartbeat.
         outbox.addHeartbeats(to: others)
         liveness.watchQuorum()

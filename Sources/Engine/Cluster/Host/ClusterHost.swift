@@ -121,7 +121,7 @@ package final class ClusterHost: HostPart {
         fence = FeatureFence(context: context)
         router = ProposalRouter(context: context, groups: groups, liveness: liveness, fence: fence, seed: seed)
         leaderships = Leaderships(context: context, groups: groups, liveness: liveness)
-        announcements = Announcements(context: context, groups: groups)
+        announcements = Announcements(context: context, groups: groups, liveness: liveness, fence: fence)
         handover = Handover(
             context: context, groups: groups, liveness: liveness, leaderships: leaderships, router: router)
         scrubber = Scrubber(context: context, groups: groups)
@@ -151,14 +151,14 @@ package final class ClusterHost: HostPart {
     ///   - reopen: returns a closure that reopens a failed group, or nil to leave it out of service until a restart. If
     ///     `damage` is set, a peer has granted that the replica gives up its files and is rebuilt.
     ///   - outageObserver: called when a group goes out of service on this node, and with nil when it is back.
-    ///   - leaderObserver: called when a peer announces that it leads a group, even one without a replica here.
+    ///   - leaderObserver: called with what a leader announces, also if it is this node, or this node has no replica.
     ///   - targetsReached: called with the groups led here that have reached their targets, until the targets list no
     ///     leaving nodes.
     package func connect(
         nameOfGroup: @escaping (GroupID) -> String,
         reopen: @escaping (GroupID, _ damage: String?) -> (@Sendable () -> Void)?,
         outageObserver: @escaping (GroupID, GroupOutage?) -> Void,
-        leaderObserver: @escaping (GroupID, Term, NodeID) -> Void,
+        leaderObserver: @escaping (LedGroup, _ leader: NodeID) -> Void,
         targetsReached: @escaping ([ReachedTarget]) -> Void
     ) {
         context.callbacks.nameOfGroup = nameOfGroup
@@ -357,7 +357,7 @@ final class HostCallbacks {
     fileprivate(set) var nameOfGroup: (GroupID) -> String = { $0.description }
     fileprivate(set) var reopen: (GroupID, _ damage: String?) -> (@Sendable () -> Void)? = { _, _ in nil }
     fileprivate(set) var outageObserver: (GroupID, GroupOutage?) -> Void = { _, _ in }
-    fileprivate(set) var leaderObserver: (GroupID, Term, NodeID) -> Void = { _, _, _ in }
+    fileprivate(set) var leaderObserver: (LedGroup, _ leader: NodeID) -> Void = { _, _ in }
     fileprivate(set) var targetsReached: ([ReachedTarget]) -> Void = { _ in }
     fileprivate(set) var lossObserver: (NodeID) -> Void = { _ in }
     fileprivate(set) var leaderOf: (GroupID) -> NodeID? = { _ in nil }

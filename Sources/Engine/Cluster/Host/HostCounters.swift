@@ -1,4 +1,5 @@
 // The host's metrics. Totals only grow; most gauges are refreshed with each node heartbeat.
+package import Raft
 package import Synchronization
 
 /// The counters and gauges of a host. Any thread may read them.
@@ -56,8 +57,8 @@ package final class HostCounters: Sendable {
     package let progress = Mutex(ReplicationProgress())
     /// Appends that were allowed to wait for later ones, because no commit needed them.
     package let spareAppends: Atomic<UInt64> = Atomic(0)
-    /// Refreshed at least once a second.
-    package let missingReplicas: Mutex<MissingReplicas> = Mutex(MissingReplicas())
+    /// The members with which this node has no contact.
+    package let silentMembers: Mutex<[NodeID]> = Mutex([])
 
     /// Creates counters at zero.
     package init() {}

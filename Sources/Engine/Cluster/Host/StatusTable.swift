@@ -8,6 +8,8 @@ package final class StatusTable: Sendable {
     private let outageTable = Mutex<[GroupID: GroupOutage]>([:])
     /// The leaders that peers have announced, and whether contact was lost since.
     private let leaderTable = Mutex<[GroupID: (term: Term, leader: NodeID, isLost: Bool)]>([:])
+    /// What the newest leader of each partition, this node included, has said about its replicas.
+    private let replicaTable: Mutex<[GroupID: LedGroup]> = Mutex([:])
 
     /// Creates an empty table.
     package init() {}
@@ -32,6 +34,14 @@ package final class StatusTable: Sendable {
             table[group] = (term, leader, false)
         }
     }
+
+    /// Records what a leader says about its replicas, unless the leader of a newer term has spoken.
+    package func note(_ led: LedGroup) {
+        replicaTable.withLock { if $0[led.group]?.term ?? 0 <= led.term { $0[led.group] = led } }
+    }
+
+    /// The last that a leader has said about a partition's replicas.
+    package func replicas(of group: GroupID) -> LedGroup? { replicaTable.withLock { $0[group] } }
 
     /// Returns the leader of a local or remote group, or nil if none is known.
     package func leader(of group: GroupID) -> NodeID? { leadership(of: group)?.leader }
@@ -62,8 +72,11 @@ package final class StatusTable: Sendable {
         outageTable.withLock { $0[group] = nil }
     }
 
-    /// Removes the announced leader of a deleted group.
-    package func forgetLeader(of group: GroupID) { leaderTable.withLock { $0[group] = nil } }
+    /// Removes the announcements of a deleted group.
+    package func forgetLeader(of group: GroupID) {
+        leaderTable.withLock { $0[group] = nil }
+        replicaTable.withLock { $0[group] = nil }
+    }
 
     /// The number of groups that run on this node.
     package var count: Int { table.withLock { $0.count } }

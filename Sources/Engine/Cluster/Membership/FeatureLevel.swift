@@ -42,6 +42,10 @@ package enum FeatureLevel {
     /// messages).
     static let rebuildPermissions: UInt32 = 10
 
+    /// Announcements of leaders that name the replicas in sync (tag 16 of the peers' messages). Only the receiver needs
+    /// this level.
+    static let announcedReplicas: UInt32 = 10
+
     /// Writes that are forwarded in a session (tag 15 of the peers' messages). Only the receiver needs this level.
     static let forwardSessions: UInt32 = 10
 

@@ -116,9 +116,9 @@ final class Outbox {
         PeerCodec.encode(answer, into: &peers[position].control)
     }
 
-    func add(_ led: some Collection<LedGroup>, to peer: NodeID) {
+    func add(_ led: some Collection<LedGroup>, withReplicas: Bool, to peer: NodeID) {
         let position = position(of: peer)
-        PeerCodec.encode(led, into: &peers[position].control)
+        PeerCodec.encode(led, withReplicas: withReplicas, into: &peers[position].control)
     }
 
     func add(_ result: ForwardedResult, to peer: NodeID) {

@@ -49,14 +49,6 @@ struct Echo: Hashable {
     var otherSenders: UInt8 = 0
 }
 
-/// A group that the sender of a message leads, and in which term.
-struct LedGroup: Hashable {
-    /// The most groups in one message. A node that leads more groups sends several messages.
-    static let countMax = 4096
-    var group: GroupID
-    var term: Term
-}
-
 /// Asks the receiver to transfer its leadership of a group to `target`.
 struct TransferRequest {
     var group: GroupID
@@ -67,7 +59,7 @@ enum PeerCodec {
     private enum Tag: UInt8 {
         case raft = 1, forward = 2, forwardResult = 3, heartbeat = 4, transfer = 5, leads = 6, snapshot = 8
         case forwardForEach = 9, forwardAnswers = 10, forwardApplied = 11, relay = 12
-        case rebuildRequest = 13, rebuildAnswer = 14, forwardInSession = 15
+        case rebuildRequest = 13, rebuildAnswer = 14, forwardInSession = 15, leadsWithReplicas = 16
     }
 
     /// The size of a node's heartbeat, and of a Raft message without frames. Both include their length.
@@ -120,13 +112,10 @@ enum PeerCodec {
         writer.fillLength(from: start)
     }
 
-    static func encode(_ led: some Collection<LedGroup>, into writer: inout ByteWriter) {
+    static func encode(_ led: some Collection<LedGroup>, withReplicas: Bool, into writer: inout ByteWriter) {
         let start = writer.reserveLength()
-        writer.write(Tag.leads.rawValue)
-        for item in led {
-            writer.write(item.group.rawValue)
-            writer.write(item.term)
-        }
+        writer.write((withReplicas ? Tag.leadsWithReplicas : .leads).rawValue)
+        for item in led { item.encode(withReplicas: withReplicas, into: &writer) }
         writer.fillLength(from: start)
     }
 
@@ -307,8 +296,8 @@ enum PeerCodec {
                 return nil
             }
             return .transfer(TransferRequest(group: GroupID(rawValue: group), target: NodeID(target)))
-        case .leads:
-            return decodeLeads(&reader).map { .leads($0) }
+        case .leads, .leadsWithReplicas:
+            return decodeLeads(&reader, withReplicas: tag == .leadsWithReplicas).map { .leads($0) }
         case .rebuildRequest:
             return RebuildRequest(&reader).map { .rebuildRequest($0) }
         case .rebuildAnswer:
@@ -339,13 +328,13 @@ enum PeerCodec {
         return answers
     }
 
-    private static func decodeLeads(_ reader: inout ByteReader) -> [LedGroup]? {
+    private static func decodeLeads(_ reader: inout ByteReader, withReplicas: Bool) -> [LedGroup]? {
         var led: [LedGroup] = []
         while !reader.isAtEnd {
-            guard led.count < LedGroup.countMax, let group = reader.read(UInt64.self),
-                let term = reader.read(UInt64.self), term <= PeerCodecLimits.positionMax
-            else { return nil }
-            led.append(LedGroup(group: GroupID(rawValue: group), term: term))
+            guard led.count < LedGroup.countMax, let item = LedGroup(&reader, withReplicas: withReplicas) else {
+                return nil
+            }
+            led.append(item)
         }
         return led
     }

@@ -63,7 +63,7 @@ package final class KafkaServices: Sendable {
     }
 
     /// Whether some member was silent at this node's last check.
-    var isAnyMemberAway: Bool { inbox?.counters.missingReplicas.withLock { !$0.silent.isEmpty } ?? false }
+    var isAnyMemberAway: Bool { inbox?.counters.silentMembers.withLock { !$0.isEmpty } ?? false }
 
     /// Empty until the node runs.
     var clusterID: String { engine.current?.broker.clusterID ?? "" }

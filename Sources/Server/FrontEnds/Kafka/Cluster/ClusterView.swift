@@ -46,11 +46,9 @@ struct ClusterView {
     func entry(_ partition: PartitionDescription) -> MetadataResponse.Partition {
         var entry = MetadataResponse.Partition()
         entry.index = Int32(clamping: partition.partition)
-        // As in Kafka, a moving partition has its old and its new replicas, and the new ones are not in sync yet.
-        let (adding, leaving) = (partition.move?.adding ?? [], partition.move?.leaving ?? [])
-        entry.replicas = brokers.ids(of: partition.replicas + leaving)
-        let inSync = partition.inSync + leaving.filter { !cluster.away.contains($0) }
-        entry.inSyncReplicas = brokers.ids(of: inSync.filter { !adding.contains($0) || $0 == partition.leader?.name })
+        // As in Kafka, a moving partition has its old and its new replicas.
+        entry.replicas = brokers.ids(of: partition.replicas + (partition.move?.leaving ?? []))
+        entry.inSyncReplicas = brokers.ids(of: partition.inSync)
         entry.offlineReplicas = entry.replicas.filter { id in !present.contains { $0.id == id } }
         if !partition.isLeaderLost, partition.term > 0,
             let leader: KafkaBrokers.Broker = present.first(where: { $0.name == partition.leader?.name })
