@@ -262,7 +262,7 @@ package final class ReplicatedBroker: BrokerService {
             problem: statuses.outage(of: record.group)?.reason)
         description.offsets = local?.offsets(given: status)
         if topic.settings.compacts || local?.baseEnd ?? 0 > 0 { description.cleaning = local?.cleaningStatus }
-        description.isLedHere = status?.role == .leader && description.leader != nil
+        description.isLedHere = status?.role == .leader && !isDoubtful && led?.leader == member.id
         description.isLeaderLost = statuses.isLeaderLost(of: record.group)
         let (silent, isAway) = (silentMembers, description.problem != nil)
         let kept = !record.isMoving ? replicas : record.origin.isEmpty ? record.founders : record.origin

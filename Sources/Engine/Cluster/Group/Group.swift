@@ -39,6 +39,8 @@ final class Group {
     private(set) var isDivergent: Bool = false
     /// Set while the replica can't apply entries. It still votes and stores entries, but refuses requests.
     private(set) var halt: RequestError?
+    /// Whether the controller has moved the replica to another node.
+    private var isLeaving: Bool = false
     var evidence: ReplicaEvidence = ReplicaEvidence()
     /// Whether the log was written since the last ``sweep()``; nil if there is nothing to give back.
     private(set) var isWrittenSinceSweep: Bool?
@@ -384,6 +386,13 @@ final class Group {
 
     // MARK: leadership
 
+    /// Sets the desired members that the controller has assigned to the group.
+    func assign(_ target: GroupTarget?) {
+        members.assign(target, now: context.now)
+        let wasLeaving = exchange(&isLeaving, with: target?.leaving.contains(core.id) ?? false)
+        if wasLeaving != isLeaving { schedule.touch(self) }
+    }
+
     private func note(_ softState: SoftState) {
         hasNewLeader = true
         if softState.role == .candidate { HostCounters.add(to: context.counters.candidacies) }
@@ -433,7 +442,7 @@ final class Group {
             role: core.role, term: core.term, leader: core.leader, commitIndex: applier.committed,
             appliedIndex: applier.applied, lastIndex: core.lastIndex, firstIndex: core.snapshot.index + 1,
             tailBytes: log.memoryBytes)
-        (status.isBehind, status.isDamaged) = (isBehind, damage != nil)
+        (status.isBehind, status.isDamaged, status.isLeaving) = (isBehind, damage != nil, isLeaving)
         guard status != publishedStatus else { return false }
         publishedStatus = status
         observer(id, status)

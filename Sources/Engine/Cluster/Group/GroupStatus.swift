@@ -23,4 +23,6 @@ package struct GroupStatus: Hashable, Sendable {
     package var isBehind: Bool = false
     /// Whether the replica's files are damaged, and it waits to be rebuilt.
     package var isDamaged: Bool = false
+    /// Whether the replica is moving away. Once the group has removed it, it hears of no leader any more.
+    package var isLeaving: Bool = false
 }

@@ -277,7 +277,7 @@ package final class ClusterHost: HostPart {
 
     /// Sets the desired members of a local group; nil means every member of the cluster. Call it on the host's thread.
     package func assign(_ target: GroupTarget?, to id: GroupID) {
-        groups[id]?.members.assign(target, now: now)
+        groups[id]?.assign(target)
         reconciler.noteChange()
     }
 

@@ -17,7 +17,7 @@ package final class StatusTable: Sendable {
     /// Stores the status of a local group.
     package func set(_ status: GroupStatus, of group: GroupID) {
         let before = table.withLock { $0.updateValue(status, forKey: group) }
-        guard status.leader == nil, let lost = before?.leader else { return }
+        guard status.leader == nil, !status.isLeaving, let lost = before?.leader else { return }
         // The leader was lost, so its announcement is obsolete.
         leaderTable.withLock { if $0[group]?.leader == lost { $0[group] = nil } }
     }
@@ -48,10 +48,16 @@ package final class StatusTable: Sendable {
 
     /// Returns the leader of a local or remote group with the term in which it leads.
     package func leadership(of group: GroupID) -> (leader: NodeID, term: Term)? {
-        let own = status(of: group)
-        if let own, let leader = own.leader { return (leader, own.term) }
-        guard let told = leaderTable.withLock({ $0[group] }), told.term >= own?.term ?? 0 else { return nil }
-        return (told.leader, told.term)
+        newestLeader(of: group).map { ($0.leader, $0.term) }
+    }
+
+    /// A replica that the group has removed sleeps on with its old leader, so a newer announcement goes first.
+    private func newestLeader(of group: GroupID) -> (term: Term, leader: NodeID, isLost: Bool)? {
+        let own = table.withLock { $0[group].map { (term: $0.term, leader: $0.leader, isLeaving: $0.isLeaving) } }
+        let known = own.flatMap { own in own.leader.map { (own.term, $0, false) } }
+        if known != nil, own?.isLeaving == false { return known }
+        guard let told = leaderTable.withLock({ $0[group] }), told.term >= own?.term ?? 0 else { return known }
+        return told
     }
 
     /// Records that contact with a peer is lost. Its announcements stay as hints, because clients may still reach it.
@@ -62,9 +68,7 @@ package final class StatusTable: Sendable {
     }
 
     /// Whether ``leader(of:)`` rests on the announcement of a peer that was lost since.
-    package func isLeaderLost(of group: GroupID) -> Bool {
-        status(of: group)?.leader == nil && leaderTable.withLock { $0[group]?.isLost == true }
-    }
+    package func isLeaderLost(of group: GroupID) -> Bool { newestLeader(of: group)?.isLost == true }
 
     /// Removes the status and outage of a group that left this node.
     package func forget(_ group: GroupID) {
