@@ -253,6 +253,7 @@ extension ControllerCommand {
         case .topics(.addPartitions(let id, _)), .topics(.change(let id, _, _)), .topics(.place(let id, _, _)),
             .topics(.addAssigned(let id, _, _)), .topics(.reassign(let id, _)):
             state.record(id)?.name ?? ""
+        case .topics(.avoiding(_, let command)): ControllerCommand.topics(command).growingTopic(in: state)
         default: nil
         }
     }

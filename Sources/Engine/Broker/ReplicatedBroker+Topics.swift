@@ -37,7 +37,9 @@ extension ReplicatedBroker {
             return .topics(.createAssigned(name: name, replicas: topic.replicas.map(nodes(named:)), settings: settings))
         }
         let factor = topic.replicationFactor == 0 ? BrokerLimits.replicationFactorDefault : topic.replicationFactor
-        return .topics(.create(name: name, partitions: topic.partitions, replicationFactor: factor, settings: settings))
+        let command = TopicCommand.create(
+            name: name, partitions: topic.partitions, replicationFactor: factor, settings: settings)
+        return .topics(command.avoidingSilentMembers(of: inbox))
     }
 
     /// Leaves out unknown names.
@@ -219,7 +221,8 @@ extension ReplicatedBroker {
         find(name, completion) { [self] topic in
             let command: TopicCommand =
                 given.isEmpty
-                ? .addPartitions(id: topic.id, count: count) : .addAssigned(id: topic.id, count: count, replicas: given)
+                ? .addPartitions(id: topic.id, count: count).avoidingSilentMembers(of: inbox)
+                : .addAssigned(id: topic.id, count: count, replicas: given)
             isDryRun ? dryRun(.topics(command), completion) : propose(.topics(command), completion: completion)
         }
     }

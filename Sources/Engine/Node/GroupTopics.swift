@@ -35,7 +35,8 @@ final class GroupTopics: TopicDirectory {
         let command = ControllerCommand.topics(
             .create(
                 name: TopicRecord.consumerGroups, partitions: Coordinator.count,
-                replicationFactor: BrokerLimits.replicationFactorDefault, settings: settings))
+                replicationFactor: BrokerLimits.replicationFactorDefault, settings: settings
+            ).avoidingSilentMembers(of: inbox))
         var proposal = Proposal(payload: command.encoded) { result in
             // Another request has created the topic first.
             if case .failure(.invalid(.topicExists, _)) = result { return completion(.success(())) }

@@ -4,6 +4,7 @@ package import AccessControl
 import Base
 package import Cluster
 package import Raft
+import Synchronization
 
 /// A command to the controller.
 package enum ControllerCommand: Hashable, Sendable {
@@ -52,7 +53,7 @@ package enum ControllerCommand: Hashable, Sendable {
         if MembershipCommand.tags.contains(tag) {
             guard let command = MembershipCommand(bytes) else { return nil }
             self = .membership(command)
-        } else if TopicCommand.tags.contains(tag) || TopicCommand.assignmentTags.contains(tag) {
+        } else if TopicCommand.tags.contains(tag) || TopicCommand.laterTags.contains(tag) {
             guard let command = TopicCommand(bytes) else { return nil }
             self = .topics(command)
         } else if tag == Self.accessTag {
@@ -98,10 +99,12 @@ package enum TopicCommand: Hashable, Sendable {
     /// Moves partitions, all or none. An empty list of nodes cancels a partition's move. If all partitions then have
     /// equally many replicas, that becomes the topic's replication factor.
     case reassign(id: UInt64, replicas: [UInt32: [NodeID]])
+    /// Carries out `create` or `addPartitions`, and uses these nodes only if the other voters are too few.
+    indirect case avoiding([NodeID], TopicCommand)
 
     /// The first byte of an encoded command from before feature level 9.
     package static let tags: ClosedRange<UInt8> = 6...14
-    static let assignmentTags: ClosedRange<UInt8> = 17...19
+    static let laterTags: ClosedRange<UInt8> = 17...20
     /// Producer ids that one command may set aside.
     package static let producersMax: UInt32 = 1_000_000
     /// The maximum length of a rack name, in bytes. A command with a longer name is refused.
@@ -114,8 +117,15 @@ package enum TopicCommand: Hashable, Sendable {
             settings[.retentionMilliseconds] == nil && name != TopicRecord.consumerGroups
                 ? FeatureLevel.lastingRecords : settings.changes.map(\.requiredLevel).reduce(FeatureLevel.oldest, max)
         case .change(_, _, let changes): changes.map(\.requiredLevel).reduce(FeatureLevel.oldest, max)
+        case .avoiding: FeatureLevel.livePlacement
         default: FeatureLevel.oldest
         }
+    }
+
+    /// This command, made to avoid the members with which a node has no contact.
+    package func avoidingSilentMembers(of inbox: HostInbox) -> TopicCommand {
+        let silent = inbox.counters.silentMembers.withLock { $0 }
+        return silent.isEmpty || !inbox.allows(FeatureLevel.livePlacement) ? self : .avoiding(silent, self)
     }
 
     private static func text(_ bytes: ArraySlice<UInt8>?) -> String? {
@@ -187,6 +197,10 @@ package enum TopicCommand: Hashable, Sendable {
                 writer.write(partition)
                 Self.write(nodes, to: &writer)
             }
+        case .avoiding(let nodes, let command):
+            writer.write(UInt8(20))
+            Self.write(nodes, to: &writer)
+            writer.bytes += command.encoded
         }
         return writer.bytes
     }
@@ -251,6 +265,11 @@ package enum TopicCommand: Hashable, Sendable {
                 else { return nil }
             } while !reader.isAtEnd
             return .reassign(id: id, replicas: replicas)
+        case 20:
+            guard let nodes = nodes(&reader), let tag = reader.read(UInt8.self), tag == 6 || tag == 8 else {
+                return nil
+            }
+            return decode(tag, &reader).map { .avoiding(nodes, $0) }
         default: return nil
         }
     }

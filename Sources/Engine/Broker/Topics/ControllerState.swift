@@ -153,16 +153,19 @@ package struct ControllerState: Hashable, Sendable {
 
     // MARK: topics
 
-    private mutating func apply(_ command: TopicCommand, at index: LogIndex, _ change: inout Change) -> RequestError? {
+    private mutating func apply(
+        _ command: TopicCommand, avoiding down: [NodeID] = [], at index: LogIndex, _ change: inout Change
+    ) -> RequestError? {
         switch command {
+        case .avoiding(let down, let command): return apply(command, avoiding: down, at: index, &change)
         case .create(let name, let partitions, let factor, let settings):
             return BrokerLimits.check(topic: name, partitions: partitions)
-                ?? create(name, partitions, factor: factor, settings, at: index, &change)
+                ?? create(name, partitions, factor: factor, settings, avoiding: down, at: index, &change)
         case .delete(let id):
             guard let topic = topics.removeValue(forKey: id) else { return Self.gone }
             ids[topic.name] = nil
             change.deleted = topic
-        case .addPartitions(let id, let count): return addPartitions(id, count, at: index, &change)
+        case .addPartitions(let id, let count): return addPartitions(id, count, avoiding: down, at: index, &change)
         case .createAssigned(let name, let replicas, let settings):
             let (count, factor) = (UInt32(clamping: replicas.count), replicas.first?.count ?? 1)
             return BrokerLimits.check(topic: name, partitions: count) ?? refusal(ofNew: replicas, factor: factor)
@@ -193,14 +196,14 @@ package struct ControllerState: Hashable, Sendable {
 
     private mutating func create(
         _ name: String, _ partitions: UInt32, factor: UInt32, _ settings: TopicSettings, on given: [[NodeID]] = [],
-        at index: LogIndex, _ change: inout Change
+        avoiding down: [NodeID] = [], at index: LogIndex, _ change: inout Change
     ) -> RequestError? {
         if ids[name] != nil { return .invalid(.topicExists, "topic \(name) exists already") }
         var topic = TopicRecord(
             id: index, name: name, replicationFactor: factor, settings: settings, partitions: [],
             hasNumberedFiles: featureLevel >= FeatureLevel.topicPlacement
         ).at(level: featureLevel)
-        add(partitions, on: given, to: &topic, at: index)
+        add(partitions, on: given, avoiding: down, to: &topic, at: index)
         topics[index] = topic
         ids[name] = index
         change.topics = [topic]
@@ -208,7 +211,8 @@ package struct ControllerState: Hashable, Sendable {
     }
 
     private mutating func addPartitions(
-        _ id: UInt64, _ count: UInt32, on given: [[NodeID]] = [], at index: LogIndex, _ change: inout Change
+        _ id: UInt64, _ count: UInt32, on given: [[NodeID]] = [], avoiding down: [NodeID] = [], at index: LogIndex,
+        _ change: inout Change
     ) -> RequestError? {
         guard var topic = topics[id] else { return Self.gone }
         if let error = BrokerLimits.check(topic: topic.name, partitions: count) { return error }
@@ -226,17 +230,21 @@ package struct ControllerState: Hashable, Sendable {
             if let error = refusal(ofNew: given, factor: factor) { return error }
             pin(&topic, at: index)
         }
-        add(count - topic.partitionCount, on: given, to: &topic, at: index)
+        add(count - topic.partitionCount, on: given, avoiding: down, to: &topic, at: index)
         topics[id] = topic
         change.topics = [topic]
         return nil
     }
 
     /// - Parameter given: the replicas of each new partition; empty to have them placed.
-    private mutating func add(_ count: UInt32, on given: [[NodeID]], to topic: inout TopicRecord, at index: LogIndex) {
+    private mutating func add(
+        _ count: UInt32, on given: [[NodeID]], avoiding down: [NodeID], to topic: inout TopicRecord, at index: LogIndex
+    ) {
         var places = given
         if !topic.isEverywhere, given.isEmpty {
-            let placement = placement(without: topic.id)
+            let (voters, up) = (membership.voters, membership.voters.filter { !down.contains($0) })
+            let standIns = voters.filter(down.contains).prefix(max(Int(topic.replicationFactor) - up.count, 0))
+            let placement = placement(on: up + standIns, without: topic.id)
             let known = topic.partitions.map { $0.replicas.compactMap(placement.number) }
             let plan = placement.arranged(
                 known + Array(repeating: [], count: Int(count)), fixed: known.count,
@@ -261,8 +269,8 @@ package struct ControllerState: Hashable, Sendable {
     // MARK: placement
 
     /// The load of all topics but one.
-    private func placement(without id: UInt64) -> Placement {
-        var placement = Placement(nodes: membership.voters, racks: racks)
+    private func placement(on nodes: [NodeID], without id: UInt64) -> Placement {
+        var placement = Placement(nodes: nodes, racks: racks)
         for other in topics.keys where other != id { placement.count(places(of: other, in: placement)) }
         return placement
     }
@@ -321,7 +329,7 @@ package struct ControllerState: Hashable, Sendable {
         pin(&topic, at: index)
         topic.replicationFactor = factor
         topics[id] = topic
-        let placement = placement(without: id)
+        let placement = placement(on: membership.voters, without: id)
         let plan = placement.arranged(places(of: id, in: placement), factor: Int(factor), seed: id)
         _ = move(id, to: plan.map { $0.map { placement.nodes[$0] } }, at: index)
     }

@@ -32,6 +32,9 @@ package enum FeatureLevel {
     /// Settings of topics that Kafka does not have (keys from 38 on).
     package static let ownTopicSettings: UInt32 = 10
 
+    /// New partitions that avoid nodes which are down (tag 20 of the controller's commands).
+    package static let livePlacement: UInt32 = 10
+
     /// Evicted groups that stay in their coordinator's store (tag 15 of the coordinators' commands).
     package static let archivedGroups: UInt32 = 10
 
