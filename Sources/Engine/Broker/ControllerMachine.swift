@@ -16,13 +16,17 @@ package struct ControllerObserver {
     package var replaced: (ControllerState) -> Void
     /// Called when topics are created, changed or deleted.
     package var changed: (ControllerState.Change) -> Void
+    /// Called with ``ControllerState/copyRate`` when it may have changed.
+    package var throttled: (UInt64?) -> Void
 
     /// Creates an observer. Omitted callbacks do nothing.
     package init(
         declared: @escaping (ClusterMembership) -> Void = { _ in }, raised: @escaping (UInt32) -> Void = { _ in },
         replaced: @escaping (ControllerState) -> Void = { _ in },
-        changed: @escaping (ControllerState.Change) -> Void = { _ in }
+        changed: @escaping (ControllerState.Change) -> Void = { _ in },
+        throttled: @escaping (UInt64?) -> Void = { _ in }
     ) {
+        self.throttled = throttled
         self.declared = declared
         self.raised = raised
         self.replaced = replaced
@@ -206,6 +210,7 @@ package final class ControllerMachine: StateMachine {
         let (result, change) = view.apply(command, at: point)
         if let level = change.featureLevel { observer.raised(level) }
         if let membership = change.membership { observer.declared(membership) }
+        if case .topics(.throttle) = command { observer.throttled(view.current.copyRate) }
         if let deleted = change.deleted { topics.remove(deleted) }
         for topic in change.topics { topics.insert(topic) }
         if change.deleted != nil || !change.topics.isEmpty { observer.changed(change) }
@@ -230,6 +235,7 @@ package final class ControllerMachine: StateMachine {
         let state = snapshot.state
         observer.replaced(state)
         if state.featureLevel > 0 { observer.raised(state.featureLevel) }
+        observer.throttled(state.copyRate)
         if state.membership.version > 0 { observer.declared(state.membership) }
         for topic in topics.records where state.record(topic.id) == nil {
             topics.remove(topic)

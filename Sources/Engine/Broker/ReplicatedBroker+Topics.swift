@@ -166,7 +166,7 @@ extension ReplicatedBroker {
             var after = before
             _ = after.apply(.topics(.balance), at: before.records.last?.id ?? 0)
             let moves = Self.moves(from: before, to: after)
-            guard !isDryRun, !moves.isEmpty else { return completion(.success(moves)) }
+            guard !isDryRun, after != before else { return completion(.success(moves)) }
             propose(.topics(.balance)) { completion($0.map { moves }) }
         }
     }

@@ -64,7 +64,8 @@ final class ControllerKeeper: Sendable {
                 declared: { [unowned host] in host.declare($0) },
                 raised: { [unowned host] in host.adoptFeatureLevel($0) },
                 replaced: { [partitions] in partitions.findLeftovers(beside: $0) },
-                changed: { [unowned host, partitions] in partitions.take($0, on: host) }))
+                changed: { [unowned host, partitions] in partitions.take($0, on: host) },
+                throttled: { [unowned host] in host.adoptCopyRate($0) }))
         opened.group.start(.controller, on: host, machine: machine, durability: opener.options.durability)
         return machine
     }

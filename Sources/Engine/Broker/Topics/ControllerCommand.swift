@@ -101,10 +101,12 @@ package enum TopicCommand: Hashable, Sendable {
     case reassign(id: UInt64, replicas: [UInt32: [NodeID]])
     /// Carries out `create` or `addPartitions`, and uses these nodes only if the other voters are too few.
     indirect case avoiding([NodeID], TopicCommand)
+    /// Sets the bytes a second at which each node copies to new replicas; 0 restores the default.
+    case throttle(bytesPerSecond: UInt64)
 
     /// The first byte of an encoded command from before feature level 9.
     package static let tags: ClosedRange<UInt8> = 6...14
-    static let laterTags: ClosedRange<UInt8> = 17...20
+    static let laterTags: ClosedRange<UInt8> = 17...21
     /// Producer ids that one command may set aside.
     package static let producersMax: UInt32 = 1_000_000
     /// The maximum length of a rack name, in bytes. A command with a longer name is refused.
@@ -118,6 +120,7 @@ package enum TopicCommand: Hashable, Sendable {
                 ? FeatureLevel.lastingRecords : settings.changes.map(\.requiredLevel).reduce(FeatureLevel.oldest, max)
         case .change(_, _, let changes): changes.map(\.requiredLevel).reduce(FeatureLevel.oldest, max)
         case .avoiding: FeatureLevel.livePlacement
+        case .throttle: FeatureLevel.chosenPlacement
         default: FeatureLevel.oldest
         }
     }
@@ -201,6 +204,9 @@ package enum TopicCommand: Hashable, Sendable {
             writer.write(UInt8(20))
             Self.write(nodes, to: &writer)
             writer.bytes += command.encoded
+        case .throttle(let rate):
+            writer.write(UInt8(21))
+            writer.write(rate)
         }
         return writer.bytes
     }
@@ -270,6 +276,7 @@ package enum TopicCommand: Hashable, Sendable {
                 return nil
             }
             return decode(tag, &reader).map { .avoiding(nodes, $0) }
+        case 21: return reader.read(UInt64.self).map { .throttle(bytesPerSecond: $0) }
         default: return nil
         }
     }

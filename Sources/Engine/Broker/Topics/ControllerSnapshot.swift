@@ -30,7 +30,9 @@ package struct ControllerSnapshot: Hashable, Sendable {
     /// "STRATACO" read as little endian.
     private static let magic: UInt64 = 0x4f43_4154_4152_5453
     /// The magic number, the version behind it and the checksum at the end are the same in all versions.
-    private static let version: UInt32 = 4
+    private static let version: UInt32 = 5
+    /// A state without an operator's choices keeps the version of members before ``FeatureLevel/chosenPlacement``.
+    private static let versionWithoutChoices: UInt32 = 4
     /// A state without the origin of a move keeps the version of members before ``FeatureLevel/assignments``.
     private static let versionWithoutOrigins: UInt32 = 3
     /// A state that never had credentials for SCRAM keeps the version of members before ``FeatureLevel/scram``.
@@ -44,7 +46,8 @@ package struct ControllerSnapshot: Hashable, Sendable {
     package var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.magic)
-        writer.write(state.hasOrigins ? Self.version : Self.lowestVersion(for: state.access))
+        let older = state.hasOrigins ? Self.versionWithoutChoices : Self.lowestVersion(for: state.access)
+        writer.write(state.hasChoices ? Self.version : older)
         writer.write(point.index)
         writer.write(point.term)
         state.encode(into: &writer)
@@ -77,7 +80,7 @@ package struct ControllerSnapshot: Hashable, Sendable {
             let term = reader.read(UInt64.self), term <= Self.positionMax,
             let state = ControllerState(
                 &reader, asOf: index, hasUsers: version > Self.versionWithoutUsers,
-                hasOrigins: version > Self.versionWithoutOrigins),
+                hasOrigins: version > Self.versionWithoutOrigins, hasChoices: version > Self.versionWithoutChoices),
             reader.isAtEnd, version >= Self.lowestVersion(for: state.access)
         else { throw .damaged(path: path) }
         self.init(state, at: SnapshotPoint(index: index, term: term))
@@ -129,6 +132,9 @@ package enum ControllerSnapshotError: Error, Sendable, CustomStringConvertible {
 
 extension ControllerState {
     fileprivate var hasOrigins: Bool { records.contains { $0.partitions.contains { !$0.origin.isEmpty } } }
+    fileprivate var hasChoices: Bool {
+        copyRate != nil || records.contains { $0.partitions.contains { $0.chosenCount > 0 } }
+    }
 
     fileprivate func encode(into writer: inout ByteWriter) {
         writer.write(featureLevel)
@@ -145,14 +151,20 @@ extension ControllerState {
             writer.write(text: rack.value)
         }
         writer.write(list: records) { $1.encode(into: &$0) }
-        for partition in hasOrigins ? records.flatMap(\.partitions) : [] {
+        for partition in hasOrigins || hasChoices ? records.flatMap(\.partitions) : [] {
             writer.write(list: partition.origin) { $0.write($1.rawValue) }
+        }
+        if hasChoices {
+            writer.write(copyRate ?? 0)
+            for partition in records.flatMap(\.partitions) { writer.write(partition.chosenCount) }
         }
         if access.wasBootstrapped { writer.write(counted: access.encoded) }
     }
 
     /// - Parameter index: the last entry that the state covers; nothing in it can be newer.
-    fileprivate init?(_ reader: inout ByteReader, asOf index: LogIndex, hasUsers: Bool, hasOrigins: Bool) {
+    fileprivate init?(
+        _ reader: inout ByteReader, asOf index: LogIndex, hasUsers: Bool, hasOrigins: Bool, hasChoices: Bool
+    ) {
         guard let level = reader.read(UInt32.self),
             let nextGroup = reader.read(UInt64.self),
             (GroupID.firstPartition.rawValue...ControllerSnapshot.positionMax).contains(nextGroup),
@@ -177,6 +189,14 @@ extension ControllerState {
                 topics[topic].partitions[partition].origin = origin
             }
         }
+        guard !hasChoices || level >= FeatureLevel.chosenPlacement, let rate = hasChoices ? reader.read(UInt64.self) : 0
+        else { return nil }
+        for topic in topics.indices where hasChoices {
+            for partition in topics[topic].partitions.indices {
+                guard let count = reader.read(UInt16.self) else { return nil }
+                topics[topic].partitions[partition].chosenCount = count
+            }
+        }
         var access = AccessTable()
         if hasOrigins ? !reader.isAtEnd : hasUsers {
             guard level >= FeatureLevel.accessControl, let bytes = reader.readCounted(),
@@ -186,7 +206,8 @@ extension ControllerState {
         }
         self.init(
             membership: membership, featureLevel: level, nextGroup: nextGroup, nextProducer: nextProducer,
-            topics: topics, racks: Dictionary(uniqueKeysWithValues: racks), access: access)
+            topics: topics, racks: Dictionary(uniqueKeysWithValues: racks), access: access,
+            copyRate: rate > 0 ? rate : nil)
     }
 }
 

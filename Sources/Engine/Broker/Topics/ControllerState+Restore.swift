@@ -25,7 +25,7 @@ extension ControllerState {
         }
         return ControllerState(
             membership: membership, featureLevel: featureLevel, nextGroup: nextGroup, nextProducer: nextProducer,
-            topics: topics, racks: [:], access: access)
+            topics: topics, racks: [:], access: access, copyRate: copyRate)
     }
 
     /// The same state, in which each topic that removes records or tombstones by age counts ages from a restore. If
@@ -46,6 +46,6 @@ extension ControllerState {
     package func skipping(groups: (UInt64) -> UInt64, producers: (UInt64) -> UInt64) -> ControllerState {
         ControllerState(
             membership: membership, featureLevel: featureLevel, nextGroup: groups(nextGroup),
-            nextProducer: producers(nextProducer), topics: records, racks: racks, access: access)
+            nextProducer: producers(nextProducer), topics: records, racks: racks, access: access, copyRate: copyRate)
     }
 }

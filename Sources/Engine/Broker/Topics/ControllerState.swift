@@ -34,6 +34,8 @@ package struct ControllerState: Hashable, Sendable {
     private(set) var racks: [NodeID: String] = [:]
     /// The users and their roles.
     package private(set) var access = AccessTable()
+    /// The bytes a second at which a node copies to new replicas; nil for the default.
+    package private(set) var copyRate: UInt64?
 
     /// Creates the state before the first command, with the founding members.
     package init(founders: [Member]) { membership = ClusterMembership(founders: founders) }
@@ -41,8 +43,9 @@ package struct ControllerState: Hashable, Sendable {
     /// Creates a state from a snapshot's fields. No two topics may have the same id or name.
     init(
         membership: ClusterMembership, featureLevel: UInt32, nextGroup: UInt64, nextProducer: UInt64,
-        topics: [TopicRecord], racks: [NodeID: String], access: AccessTable
+        topics: [TopicRecord], racks: [NodeID: String], access: AccessTable, copyRate: UInt64?
     ) {
+        self.copyRate = copyRate
         self.membership = membership
         self.featureLevel = featureLevel
         self.nextGroup = nextGroup
@@ -147,7 +150,7 @@ package struct ControllerState: Hashable, Sendable {
         if let error = membership.apply(command, at: index) { return error }
         change.membership = membership
         racks = racks.filter { membership.member($0.key) != nil }
-        if Set(membership.voters) != before { rearrange(at: index, &change) }
+        if Set(membership.voters) != before { rearrange(keepingChosen: true, at: index, &change) }
         return nil
     }
 
@@ -180,12 +183,13 @@ package struct ControllerState: Hashable, Sendable {
             change.topics = topics[id].map { [$0] } ?? []
         case .place(let id, let partition, let replicas):
             return place(id, partition, replicas, at: index, &change)
-        case .balance: rearrange(at: index, &change)
+        case .balance: rearrange(keepingChosen: false, at: index, &change)
         case .reached(let groups): settle(groups, &change)
         case .rack(let node, let name):
             let name = name.isEmpty ? nil : name
             // Moves no replicas: nodes report their racks one by one, and each plan would undo the previous one.
             if membership.member(node) != nil { racks[node] = name }
+        case .throttle(let rate): copyRate = rate > 0 ? rate : nil
         case .allocateProducers: break
         }
         return nil
@@ -261,7 +265,7 @@ package struct ControllerState: Hashable, Sendable {
             topic.partitions.append(
                 PartitionRecord(
                     group: GroupID(rawValue: nextGroup), replicas: replicas, founders: replicas, version: index,
-                    initial: initial))
+                    initial: initial, chosenCount: given.isEmpty ? 0 : chosenCount(of: replicas)))
             nextGroup += 1
         }
     }
@@ -281,32 +285,39 @@ package struct ControllerState: Hashable, Sendable {
     }
 
     /// Spreads the replicas of all topics over the members that there are now.
-    private mutating func rearrange(at index: LogIndex, _ change: inout Change) {
+    private mutating func rearrange(keepingChosen: Bool, at index: LogIndex, _ change: inout Change) {
         guard !membership.voters.isEmpty else { return }
         var placement = Placement(nodes: membership.voters, racks: racks)
         let placed = topics.keys.filter { topics[$0]?.isEverywhere == false }.sorted()
         for id in placed { placement.count(places(of: id, in: placement)) }
         for id in placed {
-            let before = places(of: id, in: placement)
-            placement.count(before, by: -1)
-            let after = placement.arranged(before, factor: Int(topics[id]?.replicationFactor ?? 1), seed: id)
-            placement.count(after)
-            guard move(id, to: after.map { $0.map { placement.nodes[$0] } }, at: index), let topic = topics[id] else {
-                continue
-            }
-            change.topics.append(topic)
+            placement.count(places(of: id, in: placement), by: -1)
+            let old = topics[id]
+            if !keepingChosen { topics[id]?.setChosenCounts(to: 0) }
+            placement.count(arrange(id, in: placement, at: index))
+            if let topic = topics[id], topic != old { change.topics.append(topic) }
         }
     }
 
-    /// Reassigns a topic's partitions. Returns false if nothing changes.
-    private mutating func move(_ id: UInt64, to places: [[NodeID]], at index: LogIndex) -> Bool {
-        var hasMoved = false
-        let keepsOrigin = keepsOrigins
-        for (number, replicas) in places.enumerated() where topics[id]?.partitions[number].replicas != replicas {
-            topics[id]?.partitions[number].move(to: replicas, at: index, keepsOrigin: keepsOrigin)
-            hasMoved = true
+    /// Moves a topic's replicas to where they belong, and returns those places.
+    /// - Parameter placement: the load of the other topics.
+    private mutating func arrange(_ id: UInt64, in placement: Placement, at index: LogIndex) -> [Placement.Replicas] {
+        guard var topic = topics[id] else { return [] }
+        let chosen = topic.partitions.enumerated().filter { $1.chosenCount > 0 }.map { ($0, Int($1.chosenCount)) }
+        let plan = placement.arranged(
+            places(of: id, in: placement), chosen: Dictionary(uniqueKeysWithValues: chosen),
+            factor: Int(topic.replicationFactor), seed: id)
+        for (number, places) in plan.enumerated() {
+            let replicas = places.map { placement.nodes[$0] }
+            guard replicas != topic.partitions[number].replicas else { continue }
+            topic.partitions[number].move(to: replicas, at: index, keepsOrigin: keepsOrigins)
         }
-        return hasMoved
+        topics[id] = topic
+        return plan
+    }
+
+    private func chosenCount(of replicas: [NodeID]) -> UInt16 {
+        featureLevel >= FeatureLevel.chosenPlacement ? UInt16(clamping: replicas.count) : 0
     }
 
     private var keepsOrigins: Bool { featureLevel >= FeatureLevel.assignments }
@@ -328,10 +339,9 @@ package struct ControllerState: Hashable, Sendable {
         guard var topic = topics[id], !membership.voters.isEmpty else { return }
         pin(&topic, at: index)
         topic.replicationFactor = factor
+        topic.setChosenCounts(to: UInt16(clamping: factor))
         topics[id] = topic
-        let placement = placement(on: membership.voters, without: id)
-        let plan = placement.arranged(places(of: id, in: placement), factor: Int(factor), seed: id)
-        _ = move(id, to: plan.map { $0.map { placement.nodes[$0] } }, at: index)
+        _ = arrange(id, in: placement(on: membership.voters, without: id), at: index)
     }
 
     private mutating func place(
@@ -347,8 +357,9 @@ package struct ControllerState: Hashable, Sendable {
         }
         let voters = membership.voters
         guard let outsider = replicas.first(where: { !voters.contains($0) }) else {
-            let keepsOrigin = keepsOrigins
+            let (keepsOrigin, count) = (keepsOrigins, chosenCount(of: replicas))
             topics[id]?.partitions[Int(partition)].move(to: replicas, at: index, keepsOrigin: keepsOrigin)
+            topics[id]?.partitions[Int(partition)].chosenCount = count
             change.topics = topics[id].map { [$0] } ?? []
             return nil
         }
@@ -393,8 +404,9 @@ package struct ControllerState: Hashable, Sendable {
         for (partition, nodes) in wanted.sorted(by: { $0.key < $1.key }) {
             switch destination(of: partition, in: topic, wanted: nodes) {
             case .failure(let error): return error
-            case .success(let replicas) where replicas == topic.partitions[Int(partition)].replicas: continue
             case .success(let replicas):
+                topic.partitions[Int(partition)].chosenCount = chosenCount(of: replicas)
+                guard replicas != topic.partitions[Int(partition)].replicas else { continue }
                 topic.partitions[Int(partition)].move(to: replicas, at: index, keepsOrigin: true)
             }
         }

@@ -51,20 +51,25 @@ struct Placement {
     /// - Parameters:
     ///   - topic: the current replicas of each partition; empty for a new partition.
     ///   - fixed: the number of leading partitions that must not move.
+    ///   - chosen: partitions that keep the replicas they have, each with the number that it needs instead of `factor`.
     ///   - seed: breaks ties, so that the same nodes don't share all their partitions.
     /// - Complexity: O(partitions × replicas × nodes) for each pass, of which a few are made.
-    func arranged(_ topic: [Replicas], fixed: Int = 0, factor: Int, seed: UInt64) -> [Replicas] {
-        var plan = TopicPlan(topic, fixed: fixed, held: held, led: led, racks: hasRacks ? racks : nil)
+    func arranged(
+        _ topic: [Replicas], fixed: Int = 0, chosen: [Int: Int] = [:], factor: Int, seed: UInt64
+    ) -> [Replicas] {
+        let movable = (fixed..<topic.count).filter { chosen[$0] == nil }
+        var plan = TopicPlan(topic, movable: movable, held: held, led: led, racks: hasRacks ? racks : nil)
         let wanted = min(max(factor, 1), nodes.count)
         for partition in fixed..<topic.count {
-            plan.shrink(partition, to: wanted)
-            plan.grow(partition, to: wanted, seed: seed &+ UInt64(partition))
-            plan.separate(partition)
+            let count = min(chosen[partition] ?? wanted, nodes.count)
+            plan.shrink(partition, to: count)
+            plan.grow(partition, to: count, seed: seed &+ UInt64(partition))
+            if chosen[partition] == nil { plan.separate(partition) }
         }
         plan.spreadReplicas()
         plan.spreadLeaders()
         assert(plan.topic[..<fixed] == topic[..<fixed], "fixed partitions never move")
-        assert(plan.topic[fixed...].allSatisfy { $0.count == wanted }, "each partition gets the replicas that it needs")
+        assert(movable.allSatisfy { plan.topic[$0].count == wanted }, "each partition gets the replicas that it needs")
         return plan.topic
     }
 }
@@ -75,7 +80,7 @@ private struct TopicPlan {
     /// The current placement. A replica on any other node has to be copied.
     private let present: [Placement.Replicas]
     /// Partitions that may change.
-    private let movable: Range<Int>
+    private let movable: [Int]
     /// This topic's load, by node.
     private var held: [Int]
     private var led: [Int]
@@ -85,10 +90,10 @@ private struct TopicPlan {
     private let racks: [Int]?
     private var nodes: Range<Int> { held.indices }
 
-    init(_ topic: [Placement.Replicas], fixed: Int, held others: [Int], led othersLed: [Int], racks: [Int]?) {
+    init(_ topic: [Placement.Replicas], movable: [Int], held others: [Int], led othersLed: [Int], racks: [Int]?) {
         self.topic = topic
         present = topic
-        movable = fixed..<topic.count
+        self.movable = movable
         self.racks = racks
         heldElsewhere = others
         ledElsewhere = othersLed

@@ -47,6 +47,13 @@ package struct TopicRecord: Hashable, Sendable {
         return topic
     }
 
+    /// Changes the count of each partition whose replicas somebody chose; 0 forgets the choice.
+    mutating func setChosenCounts(to count: UInt16) {
+        for number in partitions.indices where partitions[number].chosenCount > 0 {
+            partitions[number].chosenCount = count
+        }
+    }
+
     /// Returns a partition's Raft group; nil if there is no such partition.
     package func group(of partition: UInt32) -> GroupID? {
         partition < partitions.count ? partitions[Int(partition)].group : nil
@@ -88,6 +95,9 @@ package struct PartitionRecord: Hashable, Sendable {
     package let initial: GroupMembership
     /// The replicas before the move that is under way; empty without one, or if it began before feature level 9.
     package internal(set) var origin: [NodeID] = []
+    /// The number of replicas, if somebody chose their nodes; otherwise 0. Such a replica moves only if its node ceases
+    /// to be a voter.
+    package internal(set) var chosenCount: UInt16 = 0
 
     /// Whether the group has yet to report that it has its replicas.
     package var isMoving: Bool { !origin.isEmpty || !leaving.isEmpty }

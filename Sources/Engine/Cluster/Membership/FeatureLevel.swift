@@ -32,6 +32,10 @@ package enum FeatureLevel {
     /// Settings of topics that Kafka does not have (keys from 38 on).
     package static let ownTopicSettings: UInt32 = 10
 
+    /// Placements that somebody chose outlast changes of members, and an operator can set the rate of copies (tag 21 of
+    /// the controller's commands, and version 5 of its state).
+    package static let chosenPlacement: UInt32 = 10
+
     /// New partitions that avoid nodes which are down (tag 20 of the controller's commands).
     package static let livePlacement: UInt32 = 10
 
