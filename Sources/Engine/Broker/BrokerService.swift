@@ -220,6 +220,8 @@ package struct ClusterDescription: Hashable, Sendable {
     package var away: [String] = []
     /// The racks of the members that have one, by name.
     package var racks: [String: String] = [:]
+    /// The bytes a second at which each node copies to new replicas; nil for ``MoveProgress/usualRate``.
+    package var copyRate: UInt64?
     /// Creates a description of a cluster.
     package init(clusterID: String, members: [MemberAddress], controller: MemberAddress?, topics: [TopicDescription]) {
         self.clusterID = clusterID

@@ -171,6 +171,15 @@ extension ReplicatedBroker {
         }
     }
 
+    /// Sets the bytes a second at which each node copies to new replicas; nil restores the default.
+    package func throttleMoves(to rate: UInt64?, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
+        catchUp(timeout: Self.confirmationTimeout) { [self] result in
+            // Kafka's tool clears the rate on every broker, also in a cluster whose level has no such command.
+            guard case .success = result, controller.current.copyRate != rate else { return completion(result) }
+            propose(.topics(.throttle(bytesPerSecond: rate ?? 0)), completion: completion)
+        }
+    }
+
     private static func moves(from before: ControllerState, to after: ControllerState) -> [ReplicaMove] {
         func names(_ nodes: [NodeID]) -> [String] {
             nodes.map { before.membership.member($0)?.member.name ?? "\($0)" }

@@ -239,6 +239,7 @@ package final class ReplicatedBroker: BrokerService {
         cluster.away = all.filter { silent.contains($0.id) }.map(\.name)
         let state = controller.current
         for member in all { cluster.racks[member.name] = state.rack(of: member.id) }
+        cluster.copyRate = state.copyRate
         return cluster
     }
 
@@ -265,7 +266,7 @@ package final class ReplicatedBroker: BrokerService {
         description.isLedHere = status?.role == .leader && !isDoubtful && led?.leader == member.id
         description.isLeaderLost = statuses.isLeaderLost(of: record.group)
         let (silent, isAway) = (silentMembers, description.problem != nil)
-        let kept = !record.isMoving ? replicas : record.origin.isEmpty ? record.founders : record.origin
+        let kept = record.isMoving ? record.formerReplicas : replicas
         let copies = statuses.replicas(of: record.group)?.inSync ?? kept
         description.inSync = (replicas + record.leaving).filter { node in
             node == led?.leader || copies.contains(node) && !silent.contains(node) && !(isAway && node == member.id)

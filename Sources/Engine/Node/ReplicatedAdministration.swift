@@ -24,8 +24,9 @@ package final class ReplicatedAdministration: ClusterAdministration {
     /// Returns this node's view of the members, groups, outages and feature levels.
     package func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
         let (clusterID, members) = (clusterID, members)
+        let moves = MoveProgress(of: topics.records, statuses)
         ask(completion) { host in
-            ClusterOverview(
+            var overview = ClusterOverview(
                 clusterID: clusterID, membership: members.current,
                 groups: host.groupMemberships.map {
                     GroupOverview(
@@ -34,6 +35,8 @@ package final class ReplicatedAdministration: ClusterAdministration {
                 lackingRoom: host.membersLackingRoom,
                 featureLevel: host.inbox.featureLevel.load(ordering: .relaxed),
                 supportedLevels: host.supportedLevels)
+            (overview.copyRate, overview.moves) = (host.copyRate, moves)
+            return overview
         }
     }
 

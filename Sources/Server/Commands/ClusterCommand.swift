@@ -1,6 +1,7 @@
 // `Server cluster`: shows and changes the members. It calls any node over HTTP, and prints a table or one line.
 package import ArgumentParser
 import Base
+import Cluster
 import CommandOptions
 import Foundation
 import FrontEndKit
@@ -10,7 +11,7 @@ import UserInput
 package struct ClusterCommand: AsyncParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Shows or changes the members of a cluster.",
-        subcommands: [Status.self, Add.self, Remove.self, Promote.self, Demote.self, Transfer.self],
+        subcommands: [Status.self, Add.self, Remove.self, Promote.self, Demote.self, Transfer.self, Throttle.self],
         defaultSubcommand: Status.self)
 
     struct Options: ParsableArguments {
@@ -63,7 +64,7 @@ package struct ClusterCommand: AsyncParsableCommand {
                 ])
             }
             StandardOutput.write(table)
-            for message in [minority, cluster.levelMessage, cluster.spaceMessage].compactMap(\.self) {
+            for message in [minority, cluster.levelMessage, cluster.spaceMessage, cluster.moveMessage].compactMap(\.self) {
                 StandardOutput.write(message)
             }
             for outage in cluster.unavailableGroups ?? [] {
@@ -160,6 +161,37 @@ package struct ClusterCommand: AsyncParsableCommand {
                     ? "\(to) is already the leader"
                     : "\(count) transfer\(count == 1 ? "" : "s") to \(to) under way; see "
                         + "\(ProgramName.server) cluster status")
+        }
+    }
+
+    struct Throttle: AsyncParsableCommand {
+        static let configuration: CommandConfiguration = CommandConfiguration(
+            abstract: "Shows or sets the rate at which each node copies to new replicas, and receives such copies.",
+            discussion: "A new rate holds for the whole cluster at once, also for the moves that are under way.")
+        @OptionGroup var options: Options
+        @Argument(help: "Bytes a second, such as 20MiB, or default.")
+        var rate: String?
+
+        func run() async throws {
+            var bytes: UInt64? = Cluster.MoveProgress.usualRate
+            switch rate.map(TypedValue.word) {
+            case nil: bytes = try await (options.get("/cluster") as ClusterDocument).moveBytesPerSecond
+            case "default"?: _ = try await options.change("DELETE", "/cluster/throttle")
+            case let word?:
+                let body = ThrottleBody(bytesPerSecond: try Self.bytes(in: word))
+                _ = try await options.change("POST", "/cluster/throttle", body)
+                bytes = body.bytesPerSecond
+            }
+            guard let bytes else { throw CommandError.failed("this node has no rate for moves; upgrade it") }
+            StandardOutput.write("each node copies to new replicas at up to \(MovesDocument.text(ofBytes: bytes))/s")
+        }
+
+        private static func bytes(in word: String) throws -> UInt64 {
+            do {
+                return try TypedValue.bytes(word.hasSuffix("/s") ? String(word.dropLast(2)) : word)
+            } catch {
+                throw CommandError.usage("\(error)")
+            }
         }
     }
 

@@ -189,6 +189,10 @@ extension ServiceGate: ClusterReports {
             configuration: MemberAnswer.configuration(of: group, by: answers))
     }
 
+    package func throttleMoves(to rate: UInt64?) async throws {
+        try await handle { $0.broker }.call(.write) { $0.throttleMoves(to: rate, completion: $1) }.get()
+    }
+
     /// How often the members are asked before a removal counts as harmful, and the pause between the rounds. A busy
     /// member may answer late, and a new partition may not be open yet.
     private static let riskRounds = 3

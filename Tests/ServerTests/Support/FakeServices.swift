@@ -17,6 +17,8 @@ final class BusyCluster: ClusterAdministration, ClusterReports {
 
     func risk(ofRemoving name: String) async throws -> RemovalRisk? { nil }
 
+    func throttleMoves(to rate: UInt64?) async throws { throw RequestError.unavailable("busy") }
+
     func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
         completion(.failure(.unavailable("busy")))
     }

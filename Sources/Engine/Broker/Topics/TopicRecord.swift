@@ -102,6 +102,9 @@ package struct PartitionRecord: Hashable, Sendable {
     /// Whether the group has yet to report that it has its replicas.
     package var isMoving: Bool { !origin.isEmpty || !leaving.isEmpty }
 
+    /// The nodes that had the records before the move that is under way.
+    var formerReplicas: [NodeID] { origin.isEmpty ? founders : origin }
+
     /// Whether a node should hold a replica or is still leaving.
     package func isHeld(by node: NodeID) -> Bool { replicas.contains(node) || leaving.contains(node) }
 

@@ -39,6 +39,9 @@ package struct ClusterOverview: Hashable, Sendable {
     package var featureLevel: UInt32
     /// The feature level that each member supports. Omits members without contact since the answering node started.
     package var supportedLevels: [NodeID: UInt32]
+    /// The bytes a second at which each node copies to new replicas.
+    package var copyRate: UInt64 = MoveProgress.usualRate
+    package var moves: MoveProgress = MoveProgress()
     /// Describes the cluster.
     package init(
         clusterID: String, membership: ClusterMembership, groups: [GroupOverview], outages: [GroupOutage] = [],

@@ -129,6 +129,21 @@ function memberCard(member) {
       partitions > 0 && badge(`${partitions} partition${partitions > 1 ? 's' : ''}`)));
 }
 
+const roughly = seconds => seconds < 120 ? `${seconds} s`
+  : seconds < 7200 ? `${Math.floor(seconds / 60)} min` : `${Math.floor(seconds / 3600)} h`;
+
+function movesCard() {
+  const moves = state.cluster?.moves;
+  if (!moves) return null;
+  const all = moves.finished + moves.partitions;
+  const awaited = [...moves.waitsFor, ...moves.leaderless ? [`a leader of ${count(moves.leaderless)} of them`] : []];
+  return card('Moving partitions', 'Change the rate with: cluster throttle',
+    element('progress', {value: moves.finished, max: all, 'aria-label': 'Partitions that have moved'}),
+    facts([['Done', `${count(moves.finished)} of ${count(all)}`], ['To copy', size(moves.bytesLeft)],
+      ['Rate for each node', `${size(state.cluster.moveBytesPerSecond)}/s`],
+      awaited.length ? ['Waiting for', awaited.join(', ')] : ['Time left', `about ${roughly(moves.secondsLeft)}`]]));
+}
+
 function overviewView() {
   const {live} = state, last = state.samples.at(-1), names = Object.keys(FRONT_ENDS);
   const tile = (name, value, note) => box('div.card', box('dt', name), box('dd', value), box('dd.note', note));
@@ -142,6 +157,7 @@ function overviewView() {
       tile('Raft groups', share(raftGroups(), group => group.leader), 'have a leader'),
       tile('Requests a second', total('rate'), `${scope} · ${total('failed')} not served`),
       tile('Free disk', size(live.freeBytes), `of ${size(live.diskBytes)} on ${live.node}`)),
+    movesCard(),
     card('Cluster map', 'A square is a replica of a Raft group. A filled square is the leader.',
       box('div.columns', members().map(memberCard))),
     box('div.columns', chart('Requests a second', 'rate', count), chart('Latency, p99', 'p99', duration)),
@@ -161,6 +177,7 @@ const membersView = () => [
         ...[member.leads, member.votesIn, member.learnsIn, member.behind].map(count)]),
       ...(state.cluster?.applicants ?? []).map(name => [name, badge('asks to join')]),
       ...state.live.removed.map(name => [name, badge('removed', 'warning')])], 'The cluster has not formed yet.'),
+  movesCard(),
   table('Raft groups', `As seen from ${state.live.node}`, ['Group', 'Leader', '#Term', 'Voters', 'Learners'],
     raftGroups().map(group => [group.group, leaderOf(group), count(group.term),
       [group.voters.join(', '), ' ', group.isJoint && badge('changing')],

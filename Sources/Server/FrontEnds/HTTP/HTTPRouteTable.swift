@@ -117,6 +117,6 @@ private struct UnknownRequest: RouterMiddleware {
             status: .notFound,
             message: "there is nothing at this path; try /v1/kv, /v1/watch, /v1/txn, /v1/leases, /get, /set, /put, "
                 + "/delete, /increment, /session, /status, /health, /healthz, /readyz, /metrics, /hash, /cluster, "
-                + "/cluster/members or /cluster/transfer")
+                + "/cluster/members, /cluster/throttle or /cluster/transfer")
     }
 }

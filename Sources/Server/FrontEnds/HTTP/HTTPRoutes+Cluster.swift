@@ -4,6 +4,7 @@
 //   POST    /cluster/members        {"name","role"?}   adds a node that waits with --join, or changes a member's role
 //   DELETE  /cluster/members/NAME[?force=true]         removes a member; without force, only if that destroys nothing
 //   POST    /cluster/transfer       {"to","group"?}    sends leadership to a member
+//   POST    /cluster/throttle       {"bytesPerSecond"} sets the rate of moves; DELETE restores the default
 //
 // Any node answers. A change of members returns once the desired membership is stored; the groups reconcile later.
 import Cluster
@@ -80,6 +81,23 @@ extension HTTPRoutes {
         }
         let warning = count == 0 ? try await whyNothingMoves(of: group, to: target, cluster) : nil
         return try document(ChangeAnswer(success: true, transfers: count, warning: warning))
+    }
+
+    func throttleMoves(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        let body = try await HTTPBody(
+            of: request, context, known: ["bytesPerSecond"], example: #"{"bytesPerSecond":20000000}"#)
+        _ = try await admitAfterBody(context)
+        guard let rate = try body.number("bytesPerSecond", Int64.self) else { throw body.missing("bytesPerSecond") }
+        guard rate > 0 else { throw HTTPProblem.badRequest("the rate of moves must be at least 1 byte a second") }
+        try await perform(.throttleMoves, context, detail: "\(rate)") { try await $0.throttleMoves(to: UInt64(rate)) }
+        return try document(ChangeAnswer(success: true))
+    }
+
+    func resetThrottle(_ request: Request, _ context: HTTPRequestContext) async throws -> Response {
+        guard request.uri.query == nil else { throw HTTPProblem.badRequest("this request takes no query") }
+        try await HTTPBody.refuseInput(of: request, context, beside: QueryParameters(nil))
+        try await perform(.throttleMoves, context, detail: "default") { try await $0.throttleMoves(to: nil) }
+        return try document(ChangeAnswer(success: true))
     }
 
     /// The permission may have been revoked while the body arrived. Such a caller learns nothing about its fields.

@@ -25,6 +25,9 @@ extension HTTPRoutes {
         table.add("/cluster/members", operations.admin, [([.post], manager, declareMember)])
         table.add("/cluster/members/{name}", operations.admin, [([.delete], manager, removeMember)])
         table.add("/cluster/transfer", operations.admin, [([.post], manager, transferLeadership)])
+        table.add(
+            "/cluster/throttle", operations.admin,
+            [([.post], manager, throttleMoves), ([.delete], manager, resetThrottle)])
         more(table)
         return table.responder()
     }

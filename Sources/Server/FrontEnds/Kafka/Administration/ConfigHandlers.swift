@@ -1,5 +1,5 @@
-// DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The settings of brokers can only be read: they tell a
-// client what a new topic gets.
+// DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. The settings of brokers tell a client what a new topic
+// gets. Of them, only the ``ThrottleConfigs`` can be changed.
 import Broker
 import Cluster
 import ConsumerGroups
@@ -39,7 +39,7 @@ enum ConfigHandlers {
             (answer.errorCode, answer.errorMessage) = (result.errorCode, result.refusal?.message)
             let keys = resource.keys ?? []
             for var config in (try? result.get()) ?? [] where keys.isEmpty || keys.contains(config.name) {
-                config.isReadOnly = resource.type == brokerType
+                config.isReadOnly = resource.type == brokerType && !ThrottleConfigs.names.contains(config.name)
                 if request.includeSynonyms {
                     // Tools show the last synonym as the default.
                     let fallback = resource.type == topicType ? defaults[config.name] : nil
@@ -70,12 +70,14 @@ enum ConfigHandlers {
         }
     }
 
-    /// The empty name asks for the settings that were changed for all running brokers, of which there are none.
+    /// The empty name asks for the settings that were changed for all running brokers.
     private static func configs(
         ofBroker name: String, among brokers: KafkaBrokers, _ calls: KafkaCalls
     ) -> Result<[Config], KafkaFailure> {
         if let refusal = calls.refusal(of: .describeNode) { return .failure(refusal) }
-        if name.isEmpty { return .success([]) }
+        let cluster = calls.context.services.cluster()
+        let throttles = ThrottleConfigs.described(cluster.copyRate, isDefaultBroker: name.isEmpty)
+        if name.isEmpty { return .success(throttles) }
         guard brokers.all.contains(where: { "\($0.id)" == name }) else {
             return .failure(KafkaFailure(.invalidRequest, "there is no broker with the id \(name.excerpt)"))
         }
@@ -99,9 +101,9 @@ enum ConfigHandlers {
             Config("transaction.partition.verification.enable", "true", .boolean, from: .builtIn),
             Config("transactional.id.expiration.ms", "\(TransactionLimits.idRetentionMs)", .int, from: .builtIn),
         ]
-        let rack = brokers[Int32(name) ?? -1].flatMap { calls.context.services.cluster().racks[$0.name] }
+        let rack = brokers[Int32(name) ?? -1].flatMap { cluster.racks[$0.name] }
         let place = rack.map { [Config("broker.rack", $0, .string, from: .brokerFile)] } ?? []
-        return .success((own + place + defaults(calls.context).values).sorted { $0.name < $1.name })
+        return .success((own + place + throttles + defaults(calls.context).values).sorted { $0.name < $1.name })
     }
 
     /// What a new topic gets, under the names of a broker's settings; by the name of the topic's setting.
@@ -141,7 +143,8 @@ enum ConfigHandlers {
         let changes: Result<[TopicSettings.Change], KafkaFailure>
         /// For the audit log.
         let detail: String
-        var onlyDeletes: Bool = false
+        /// What the same settings mean for a broker.
+        let throttle: Result<ThrottleConfigs.Change, KafkaFailure>
 
         var key: String { "\(type) \(name)" }
     }
@@ -155,7 +158,9 @@ enum ConfigHandlers {
                 }
             return Alteration(
                 type: resource.type, name: resource.name, changes: changes,
-                detail: "all settings [\(TopicConfigs.text(of: resource.configs))]")
+                detail: "all settings [\(TopicConfigs.text(of: resource.configs))]",
+                throttle: resource.configs.isEmpty
+                    ? .success(.reset) : ThrottleConfigs.change(by: TopicConfigs.operations(setting: resource.configs)))
         }
         return await alter(alterations, isDryRun: request.validateOnly, context)
     }
@@ -174,9 +179,27 @@ enum ConfigHandlers {
             let text = TopicConfigs.text(of: resource.configs.map { .init(name: $0.name, value: $0.value) })
             return Alteration(
                 type: resource.type, name: resource.name, changes: changes,
-                detail: "settings [\(text)]", onlyDeletes: resource.configs.allSatisfy(TopicConfigs.isDeletion))
+                detail: "settings [\(text)]", throttle: ThrottleConfigs.change(by: resource.configs))
         }
         return await alter(alterations, isDryRun: request.validateOnly, context)
+    }
+
+    private static func throttle(
+        _ resource: Alteration, isDryRun: Bool, _ calls: KafkaCalls
+    ) async -> Result<Void, KafkaFailure> {
+        if let refusal = calls.refusal(of: .manageCluster, .brokers) { return .failure(refusal) }
+        guard resource.name.isEmpty || calls.context.brokers.all.contains(where: { "\($0.id)" == resource.name }) else {
+            return .failure(KafkaFailure(.invalidRequest, "there is no broker with the id \(resource.name.excerpt)"))
+        }
+        let rate: UInt64?
+        switch resource.throttle {
+        case .success(.set(let value)) where !isDryRun: rate = value
+        case .success(.reset) where !isDryRun: rate = nil
+        default: return resource.throttle.map { _ in }
+        }
+        return await calls.change(.throttleMoves, audit: .detail(rate.map { "\($0)" } ?? "default")) {
+            $0.broker.throttleMoves(to: rate, completion: $1)
+        }
     }
 
     private static func alter(
@@ -188,11 +211,9 @@ enum ConfigHandlers {
         var response = AlterConfigsResponse()
         response.resources = await calls.each(wanted) { (resource) -> AlterConfigsResponse.ConfigResource in
             var result: Result<Void, KafkaFailure> = .failure(
-                KafkaFailure(.invalidRequest, "only topics can be changed here; a node takes its settings at its start")
-            )
-            if resource.type == brokerType, resource.onlyDeletes {
-                // No broker has a setting of this kind. `kafka-reassign-partitions --verify` deletes its throttles.
-                result = calls.refusal(of: .manageCluster, .brokers).map { .failure($0) } ?? .success(())
+                KafkaFailure(.invalidRequest, "only topics and brokers have settings"))
+            if resource.type == brokerType {
+                result = await throttle(resource, isDryRun: isDryRun, calls)
             } else if resource.type == topicType {
                 let changes: [TopicSettings.Change] = (try? resource.changes.get()) ?? []
                 let problem =

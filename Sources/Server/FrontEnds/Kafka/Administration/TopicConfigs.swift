@@ -8,7 +8,7 @@ enum TopicConfigs {
     typealias Config = DescribeConfigsResponse.Config
 
     /// Where a value comes from, with Kafka's numbers.
-    enum Source: Int8 { case topic = 1, brokerFile = 4, builtIn = 5 }
+    enum Source: Int8 { case topic = 1, runningBroker = 2, allBrokers = 3, brokerFile = 4, builtIn = 5 }
 
     /// The type of a value, with Kafka's numbers.
     enum ValueType: Int8 { case boolean = 1, string = 2, int = 3, long = 5, double = 6, list = 7 }
@@ -53,7 +53,11 @@ enum TopicConfigs {
 
     /// The changes that give these settings their values.
     static func changes(setting configs: [CreateTopicsRequest.Config]) -> Result<[TopicSettings.Change], KafkaFailure> {
-        changes(configs.map { .init(name: $0.name, operation: Operation.set.rawValue, value: $0.value) })
+        changes(operations(setting: configs))
+    }
+
+    static func operations(setting configs: [CreateTopicsRequest.Config]) -> [IncrementalAlterConfigsRequest.Config] {
+        configs.map { .init(name: $0.name, operation: Operation.set.rawValue, value: $0.value) }
     }
 
     /// The changes that these operations make to a topic's settings.

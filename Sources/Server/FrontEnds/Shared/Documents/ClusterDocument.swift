@@ -57,6 +57,10 @@ package struct ClusterDocument: Codable, Sendable {
     package var applicants: [String]
     /// Groups that are out of service on the node that answers; nil when there are none.
     package var unavailableGroups: [OutageDocument]?
+    /// The rate at which each node copies to new replicas; nil from a node of 0.19.0.
+    package var moveBytesPerSecond: UInt64?
+    /// Nil while no partition moves.
+    var moves: MovesDocument?
 
     package init(_ overview: ClusterOverview, reports: [NodeID: MemberReport], applicants: [Member]) {
         let membership = overview.membership
@@ -88,6 +92,7 @@ package struct ClusterDocument: Codable, Sendable {
                 learners: group.configuration.learners.map(name).sorted(), isJoint: group.configuration.isJoint)
         }
         self.applicants = applicants.map(\.name)
+        (moveBytesPerSecond, moves) = (overview.copyRate, MovesDocument(overview))
         unavailableGroups =
             overview.outages.isEmpty
             ? nil

@@ -32,6 +32,9 @@ package protocol ClusterReports: Sendable {
 
     /// Asks the members what the removal of one of them would destroy; nil if no member has this name.
     func risk(ofRemoving name: String) async throws -> RemovalRisk?
+
+    /// Sets the bytes a second at which each node copies to new replicas; nil restores the default.
+    func throttleMoves(to rate: UInt64?) async throws
 }
 
 extension ClusterReports {

@@ -44,7 +44,7 @@ package enum ServiceOperation: Sendable {
     case hashState
     /// Any request of an operator, before its details are read. A change is then admitted again under its own name.
     case manageCluster, manageUsers
-    case declareMember(String), removeMember(String), transferLeadership(to: String)
+    case declareMember(String), removeMember(String), transferLeadership(to: String), throttleMoves
     /// It is indirect so that the operation of every Produce stays small.
     indirect case changeUsers(AccessChange)
 
@@ -68,7 +68,7 @@ package enum ServiceOperation: Sendable {
         case .createTopic, .deleteTopic, .growTopic, .changeTopic, .trimTopic, .initProducer, .produce, .consume,
             .heartbeat, .leaveGroup, .commitOffsets, .commitMany, .resetOffsets, .deleteGroup, .placeReplicas,
             .checkPlacement, .balanceReplicas, .copyGroup, .transact, .manageCluster, .declareMember, .removeMember,
-            .transferLeadership, .manageUsers, .changeUsers:
+            .transferLeadership, .throttleMoves, .manageUsers, .changeUsers:
             .changes
         }
     }
@@ -82,7 +82,7 @@ package enum ServiceOperation: Sendable {
         case .describeTopics, .commitOffsets, .commitMany, .describeGroup, .transact: .requests
         case .deleteTopic, .growTopic, .changeTopic, .trimTopic, .placeReplicas, .checkPlacement, .balanceReplicas,
             .describeNode, .describeMembers, .describeCluster, .manageCluster, .declareMember, .removeMember,
-            .transferLeadership, .manageUsers, .changeUsers:
+            .transferLeadership, .throttleMoves, .manageUsers, .changeUsers:
             .urgent
         case .createTopic, .initProducer, .produce, .consume, .previewRecords, .resetOffsets, .listGroups, .deleteGroup,
             .previewKeys, .copyGroup, .describeService, .describeUsers, .describeTransaction, .listTransactions,
@@ -103,6 +103,7 @@ package enum ServiceOperation: Sendable {
         case .resetOffsets(let offsets): ("group.reset", Resource.group(offsets.group).auditName)
         case .placeReplicas: ("replicas.place", Resource.cluster.auditName)
         case .balanceReplicas: ("replicas.balance", Resource.cluster.auditName)
+        case .throttleMoves: ("replicas.throttle", Resource.cluster.auditName)
         case .copyGroup: ("backup.begin", Resource.cluster.auditName)
         case .declareMember(let name): ("member.add", "node:" + name)
         case .removeMember(let name): ("member.remove", "node:" + name)
@@ -173,7 +174,7 @@ extension Caller {
         // A permission for the prefix as a key covers either all keys below it, or this one key.
         case .previewKeys(let prefix): try require(.read, .key(prefix))
         case .placeReplicas, .checkPlacement, .balanceReplicas, .manageCluster, .declareMember, .removeMember,
-            .transferLeadership:
+            .transferLeadership, .throttleMoves:
             try require(.manage, .cluster)
         case .describeCluster: try require(.read, .cluster)
         case .describeNode:
