@@ -11,7 +11,7 @@ import Synchronization
 
 extension GroupOpener {
     /// The most partitions that are opened per write of the registry. A larger topic needs several writes.
-    private static let partitionsPerNote = 64
+    static let partitionsPerNote = 64
 
     struct OpenedPartition: Sendable {
         let held: HeldPartition

@@ -42,7 +42,7 @@ final class PartitionKeeper: Sendable {
         var batch: Set<GroupID> = []
         /// New replicas that wait for the end of `batch`. They stay closed, so one that is deleted meanwhile never gets
         /// files. This bounds the disk's backlog by the assigned partitions, however fast topics come and go.
-        var deferred: Set<GroupID> = []
+        var deferred: OpeningQueue = OpeningQueue()
         /// Partitions that are out of service because the ``GroupBudget`` was used up.
         var overBudget: Set<GroupID> = []
         /// Closed, and to be deleted together.
@@ -54,12 +54,6 @@ final class PartitionKeeper: Sendable {
 
         /// Whether replicas may be made and deleted.
         var isCurrent: Bool { isConfirmed && searches == 0 }
-
-        /// Returns the deferred partitions if these were the last of the batch.
-        mutating func leaveBatch(_ groups: [GroupID]) -> [GroupID] {
-            batch.subtract(groups)
-            return batch.isEmpty ? exchange(&deferred, with: []).sorted() : []
-        }
     }
 
     private let state = Mutex(State())
@@ -166,9 +160,18 @@ final class PartitionKeeper: Sendable {
 
     /// Takes the next reconciliation step for each of these partitions.
     private func settle(_ groups: [GroupID], on host: ClusterHost) {
+        step(groups, mayCreate: false, on: host)
+        while true {
+            let next = state.withLock { $0.batch.isEmpty ? $0.deferred.drain(atMost: GroupOpener.partitionsPerNote) : [] }
+            guard !next.isEmpty else { return }
+            step(next, mayCreate: true, on: host)
+        }
+    }
+
+    private func step(_ groups: [GroupID], mayCreate: Bool, on host: ClusterHost) {
         var opening: [HeldPartition] = []
         for group in groups {
-            switch state.withLock({ nextStep(for: group, in: &$0) }) {
+            switch state.withLock({ nextStep(for: group, mayCreate: mayCreate, in: &$0) }) {
             case .open(let partition)?: opening.append(partition)
             case .update(let partition)?:
                 host.assign(partition.target, to: group)
@@ -182,7 +185,7 @@ final class PartitionKeeper: Sendable {
         open(opening)
     }
 
-    private func nextStep(for group: GroupID, in state: inout State) -> Step? {
+    private func nextStep(for group: GroupID, mayCreate: Bool, in state: inout State) -> Step? {
         guard let slot = state.slots[group] else { return nil }
         switch (slot.phase, slot.wanted) {
         case (.opening, _), (.removing, _): return nil
@@ -198,8 +201,8 @@ final class PartitionKeeper: Sendable {
         case (.closed, let wanted?):
             let isNew = !opener.registry.contains(wanted.stem)
             guard state.isCurrent || !isNew else { return nil }
-            if isNew, !state.batch.isEmpty {
-                state.deferred.insert(group)
+            if isNew, !mayCreate {
+                state.deferred.insert(group, of: wanted.topic)
                 return nil
             }
             if let owner = state.folders[wanted.title], owner != group {
@@ -210,7 +213,7 @@ final class PartitionKeeper: Sendable {
             state.slots[group]?.phase = .opening
             return .open(state.isCurrent ? wanted : wanted.unconfirmed)
         case (.closed, nil):
-            state.deferred.remove(group)
+            state.deferred.remove(group, of: slot.known.topic)
             guard state.isCurrent else { return nil }
             guard opener.registry.contains(slot.known.stem) else {
                 state.slots[group] = nil
@@ -234,7 +237,8 @@ final class PartitionKeeper: Sendable {
                     .run { [self] host in
                         for item in opened { finish(item, on: host) }
                         let groups = opened.map(\.held.group)
-                        settle(groups + state.withLock { $0.leaveBatch(groups) }, on: host)
+                        state.withLock { $0.batch.subtract(groups) }
+                        settle(groups, on: host)
                     }, lane: .control)
             }
         }
