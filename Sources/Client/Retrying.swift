@@ -38,6 +38,10 @@ extension StrataClient {
     /// The deadline of a request that begins now.
     var newDeadline: ClientClock.Instant { clock.now + options.requestTimeout }
 
+    /// The extra time of a request that makes partitions. The server answers when they have leaders, and each needs files
+    /// and an election.
+    static func openingTime(of partitions: UInt32) -> Duration { .milliseconds(20) * (max(partitions, 100) - 100) }
+
     /// The time limit of an attempt that begins now, which must end by the request's deadline.
     /// - Parameter isRepeatable: limits the attempt to `attemptTimeout`, so that one server can't use up all the time.
     func attemptTime(until deadline: ClientClock.Instant, isRepeatable: Bool) -> Duration {
@@ -51,10 +55,11 @@ extension StrataClient {
     ///   - deadline: limits all attempts and pauses together.
     ///   - isRepeatable: an attempt whose answer is late may be sent to another server.
     ///   - effect: decides the error after an attempt that may have been carried out.
+    ///   - extraTime: an attempt that a server works on may take this much longer.
     @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func retrying<Value: Sendable>(
         first: String?, until deadline: ClientClock.Instant, isRepeatable: Bool = true, effect: RequestEffect = .none,
-        _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Value>
+        extraTime: Duration = .zero, _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Value>
     ) async throws(ClientError) -> Value {
         var address = first ?? servers.next()
         var refusing: Set<String> = []
@@ -66,7 +71,7 @@ extension StrataClient {
         }
         while true {
             var failure: ClientError
-            let timeout = attemptTime(until: deadline, isRepeatable: isRepeatable)
+            let timeout = attemptTime(until: deadline, isRepeatable: isRepeatable) + extraTime
             let begun = clock.now
             switch await clock.call(within: timeout, streamOptions, { [address] in await attempt(address, $0) }) {
             case .done(let value): return value

@@ -65,7 +65,9 @@ public struct TopicSetting: Hashable, Sendable {
 }
 
 extension StrataClient {
-    /// Creates a topic.
+    /// Creates a topic, and returns once it takes writes.
+    ///
+    /// Each partition beyond the first 100 adds 20 ms to the time that the request may take.
     /// - Parameters:
     ///   - name: the topic's name.
     ///   - partitions: the number of partitions.
@@ -83,8 +85,10 @@ extension StrataClient {
         request.settings = settings
         request.ifNotExists = !failIfExists
         let message = request
-        try await retrying(first: nil, until: newDeadline, isRepeatable: !failIfExists, effect: .write) {
-            (address, options) async -> Attempt<Void> in
+        try await retrying(
+            first: nil, until: newDeadline, isRepeatable: !failIfExists, effect: .write,
+            extraTime: Self.openingTime(of: partitions)
+        ) { (address, options) async -> Attempt<Void> in
             let sent = SentFlag()
             let response: Strata_V1_CreateTopicResponse
             do {

@@ -33,7 +33,7 @@ extension StrataClient {
         request.name = topic
         request.count = count
         let _: Strata_V1_AddPartitionsResponse = try await administer(
-            request, Method.AddPartitions.descriptor, isRepeatable: false)
+            request, Method.AddPartitions.descriptor, isRepeatable: false, extraTime: Self.openingTime(of: count))
     }
 
     /// Changes settings of a topic, and its replication factor.
@@ -96,10 +96,12 @@ extension StrataClient {
     /// Asks one member after another.
     /// - Parameter isRepeatable: goes on after an attempt that may have been carried out.
     private func administer<Request: Message, Response: Message>(
-        _ request: Request, _ method: MethodDescriptor, isRepeatable: Bool = true, effect: RequestEffect = .write
+        _ request: Request, _ method: MethodDescriptor, isRepeatable: Bool = true, effect: RequestEffect = .write,
+        extraTime: Duration = .zero
     ) async throws(ClientError) -> Response {
-        try await retrying(first: nil, until: newDeadline, isRepeatable: isRepeatable, effect: effect) {
-            (address, options) async -> Attempt<Response> in
+        try await retrying(
+            first: nil, until: newDeadline, isRepeatable: isRepeatable, effect: effect, extraTime: extraTime
+        ) { (address, options) async -> Attempt<Response> in
             let sent = SentFlag()
             do {
                 let connection = try self.pool.connection(to: address)

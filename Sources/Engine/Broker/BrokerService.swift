@@ -181,6 +181,8 @@ package struct PartitionDescription: Hashable, Sendable {
     package var isLedHere = false
     /// Whether this node has lost contact with ``leader``, which is then only a guess.
     package var isLeaderLost = false
+    /// Whether the partition is new, and about to get its first leader.
+    package var isOpening: Bool = false
     /// The in-sync replicas: the leader, and those that it has last reported as keeping up, unless this node can't reach
     /// them. A replica that is moving away may be among them.
     package var inSync: [String] = []
@@ -237,6 +239,13 @@ package protocol BrokerService: AnyObject, Sendable {
     /// Creates a topic. With `ifNotExists`, an existing topic is a success whatever its partition count.
     func createTopic(
         _ topic: NewTopic, ifNotExists: Bool, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void)
+
+    /// Completes once the new partitions of these topics take writes, or after `waitMilliseconds`. It does not wait for
+    /// a partition whose majority is down, and gives up when no further partition gets a leader for seconds.
+    /// - Parameter withOwnReplicas: also waits until this node's replicas follow their leaders.
+    func awaitLeaders(
+        of topics: [String], withOwnReplicas: Bool, waitMilliseconds: UInt32,
+        completion: @escaping @Sendable () -> Void)
 
     /// Returns metadata that is no older than the call, for the named topics or, with an empty list, for all.
     ///

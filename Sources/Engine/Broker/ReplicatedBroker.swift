@@ -14,7 +14,7 @@ package final class ReplicatedBroker: BrokerService {
     let statuses: StatusTable
     package let clusterID: String
     let members: MembershipTable
-    private let member: Member
+    let member: Member
     let blocking: any BlockingExecutor
     /// Nanoseconds on the clock that `expire` is called with.
     let clock: @Sendable () -> UInt64
@@ -206,8 +206,7 @@ package final class ReplicatedBroker: BrokerService {
         topics names: [String], waitMilliseconds: UInt32,
         completion: @escaping @Sendable (Result<ClusterDescription, RequestError>) -> Void
     ) {
-        let named = names.isEmpty ? topics.records : Set(names).sorted().compactMap { topics.record($0) }
-        let led = named.filter { !$0.isInternal }.flatMap(\.partitions).map(\.group)
+        let led = records(named: names).filter { !$0.isInternal }.flatMap(\.partitions).map(\.group)
             .filter { statuses.status(of: $0)?.role == .leader }
         let isKnown = !names.isEmpty && names.allSatisfy { topics.record($0) != nil }
         let timeout = waitMilliseconds == 0 ? Self.confirmationTimeout : UInt64(waitMilliseconds) * 1_000_000
@@ -216,16 +215,21 @@ package final class ReplicatedBroker: BrokerService {
             guard confirmed.contains(.controller) || isKnown && !confirmed.isEmpty else {
                 return completion(.failure(notCaughtUp))
             }
-            completion(.success(describe(isConfirmed: confirmed.contains)))
+            completion(.success(describe(records(named: names), isConfirmed: confirmed.contains)))
         }
     }
 
     /// Returns this node's current metadata without waiting.
-    package func describe() -> ClusterDescription { describe { _ in true } }
+    package func describe() -> ClusterDescription { describe(topics.records) { _ in true } }
+
+    /// The topics with these names that exist, or all for no names.
+    func records(named names: [String]) -> [TopicRecord] {
+        names.isEmpty ? topics.records : Set(names).sorted().compactMap { topics.record($0) }
+    }
 
     /// - Parameter isConfirmed: whether this node may name itself as a group's leader, and so vouch for its offsets.
-    private func describe(isConfirmed: (GroupID) -> Bool) -> ClusterDescription {
-        let topics = topics.records.map { record in
+    func describe(_ records: [TopicRecord], isConfirmed: (GroupID) -> Bool) -> ClusterDescription {
+        let topics = records.map { record in
             TopicDescription(
                 name: record.name, id: record.id, replicationFactor: record.replicationFactor,
                 settings: record.settingsInForce.withDefault(batchBytes: defaultBatchBytes),
@@ -264,6 +268,7 @@ package final class ReplicatedBroker: BrokerService {
         description.offsets = local?.offsets(given: status)
         if topic.settings.compacts || local?.baseEnd ?? 0 > 0 { description.cleaning = local?.cleaningStatus }
         description.isLedHere = status?.role == .leader && !isDoubtful && led?.leader == member.id
+        description.isOpening = description.leader == nil && isOpening(Int(number), of: topic)
         description.isLeaderLost = statuses.isLeaderLost(of: record.group)
         let (silent, isAway) = (silentMembers, description.problem != nil)
         let kept = record.isMoving ? record.formerReplicas : replicas

@@ -63,9 +63,9 @@ extension Console {
             name: body.required("name"), partitions: body.number("partitions", UInt32.self) ?? 1,
             replicationFactor: body.number("replicas", UInt32.self) ?? 0)
         try await admission.perform(.createTopic(topic.name), from: context.caller, rates: .paid) { gate in
-            try await gate.handle { $0.broker }.call(.write) {
-                $0.createTopic(topic, ifNotExists: false, completion: $1)
-            }.get()
+            let broker = gate.handle { $0.broker }
+            try await broker.call(.write) { $0.createTopic(topic, ifNotExists: false, completion: $1) }.get()
+            await broker.awaitLeaders(of: [topic.name], for: .milliseconds(Self.waitMillisecondsMax)) { $0 }
         }
         return try answer(ChangeAnswer(success: true))
     }

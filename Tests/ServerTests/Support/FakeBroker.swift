@@ -241,6 +241,10 @@ final class FakeBroker: BrokerService {
         completion(.success(describe()))
     }
 
+    func awaitLeaders(
+        of topics: [String], withOwnReplicas: Bool, waitMilliseconds: UInt32, completion: @escaping @Sendable () -> Void
+    ) { completion() }
+
     func describe() -> ClusterDescription {
         state.withLock { state in
             ClusterDescription(

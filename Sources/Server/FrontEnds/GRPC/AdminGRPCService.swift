@@ -40,6 +40,7 @@ package struct AdminGRPCService: Strata_V1_Admin.SimpleServiceProtocol {
         try await broker.call(.write) {
             $0.addPartitions(to: request.name, count: request.count, on: [], isDryRun: false, completion: $1)
         }.orStatus()
+        await broker.awaitLeaders(of: [request.name], for: ServiceCall.creationWait) { $0 }
         return .init()
     }
 

@@ -22,11 +22,11 @@ enum KafkaLimits {
     /// The most topics that one Metadata request creates. The others get `LEADER_NOT_AVAILABLE`, and the client asks
     /// again.
     static let createdTopicsMax: Int = 16
-    /// How long Metadata waits for the first leader of a partition.
-    static let leaderWaitMax: Duration = .seconds(2)
-    /// How long CreateTopics and CreatePartitions wait for first leaders, or half of their timeout if that is less.
-    /// They then succeed anyway.
-    static let creationWaitMax: Duration = .seconds(15)
+    /// How long Metadata waits for the first leader of a partition that it names. Later requests of the connection wait
+    /// behind it.
+    static let leaderWaitMax: Duration = .milliseconds(250)
+    /// The same for a topic that the request has created.
+    static let creationWaitMax: Duration = .seconds(2)
     /// How long DescribeProducers waits while partitions read their tables of producers. It then answers
     /// `REQUEST_TIMED_OUT`.
     static let producersWaitMax: Duration = .seconds(5)

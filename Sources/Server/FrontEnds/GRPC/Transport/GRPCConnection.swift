@@ -258,7 +258,8 @@ extension GRPCConnection: HTTP2SessionDelegate {
             return slots?.add(id, window: ReadSchedule.Window(of: stream, in: session), writes: writes)
         }
         let service = ServiceCall(
-            path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted, slot: slot
+            path: path, metadata: Metadata(headers), bytesMax: bytesMax, on: accepted, slot: slot,
+            timeoutNanoseconds: fields.timeout
         ) {
             bound.eventLoop.execute { bound.value.sendOutput(of: id) }
         }

@@ -39,7 +39,11 @@ final class ServiceCall: Sendable {
         var cancellation: ServerContext.RPCCancellationHandle?
     }
 
+    /// The time that the client has given to the call of this task; nil without a deadline.
+    @TaskLocal static var timeout: Duration?
+
     let path: String
+    private let timeout: Duration?
     /// Set for a method that reads records or files.
     let slot: ReadSlot?
     private let connection: AcceptedConnection
@@ -49,13 +53,18 @@ final class ServiceCall: Sendable {
     /// - Parameter wake: makes the connection call ``drainOutput()`` soon. Any thread calls it.
     init(
         path: String, metadata: Metadata, bytesMax: Int, on connection: AcceptedConnection, slot: ReadSlot? = nil,
-        wake: @escaping @Sendable () -> Void
+        timeoutNanoseconds: UInt64? = nil, wake: @escaping @Sendable () -> Void
     ) {
         (self.path, self.slot) = (path, slot)
+        timeout = timeoutNanoseconds.map { .nanoseconds($0) }
         self.connection = connection
         self.wake = wake
         state = Mutex(State(metadata: metadata, messages: MessageReader(bytesMax: bytesMax)))
     }
+
+    /// How long a call that has made partitions waits for their leaders. The rest of its time lets the client learn of
+    /// its success.
+    static var creationWait: Duration { (timeout ?? .milliseconds(PendingRequests.millisecondsMax)) / 2 }
 
     /// Runs the service, and returns when it has ended.
     func run(_ method: MethodDescriptor, _ handler: GRPCTransport.Handler) async {
@@ -72,7 +81,7 @@ final class ServiceCall: Sendable {
             let stream = RPCStream(
                 descriptor: method, inbound: GRPCTransport.Inbound(wrapping: Requests(call: self)),
                 outbound: GRPCTransport.Outbound(wrapping: Responses(call: self)))
-            guard let slot else { return await handler(stream, context) }
+            guard let slot else { return await Self.$timeout.withValue(timeout) { await handler(stream, context) } }
             await ReadSlot.$ofCall.withValue(slot) { await handler(stream, context) }
         }
     }

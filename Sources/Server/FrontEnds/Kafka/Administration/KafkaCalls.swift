@@ -123,9 +123,8 @@ struct KafkaCalls: Sendable {
     /// Waits until the partitions that the request has made have leaders. They exist either way, so the wait takes at
     /// most half of the time that is left, and the client learns of its success.
     func waitForLeaders(of names: [String]) async {
-        guard !names.isEmpty else { return }
-        let timeout = min(timeLeft / 2, KafkaLimits.creationWaitMax)
-        _ = await ClusterView.current(of: names, areNew: true, timeout: timeout, context)
+        guard !names.isEmpty, case .success(let engine) = context.admit(.describeTopics([]), codes) else { return }
+        await engine.awaitLeaders(of: names, for: timeLeft / 2) { $0.broker }
     }
 
     private var timeLeft: Duration { .milliseconds(limitMilliseconds) - begun.duration(to: .now) }

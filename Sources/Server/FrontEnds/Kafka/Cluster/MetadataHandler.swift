@@ -81,7 +81,7 @@ struct MetadataHandler {
             // Some clients read only the topic's error code. A code is safe here, because no consumer has a position in
             // a new topic.
             for name in missing where refusals[name] == nil {
-                let isStarting = view.topic(named: name)?.partitions.allSatisfy { view.isStarting($0) } ?? !isCurrent
+                let isStarting = view.topic(named: name)?.partitions.allSatisfy(\.isOpening) ?? !isCurrent
                 if isStarting { refusals[name] = .leaderNotAvailable }
             }
         }
@@ -129,7 +129,7 @@ struct MetadataHandler {
 
     /// Returns a view that is no older than the call, or else the one that this node has.
     private func describe(_ names: [String], areNew: Bool = false) async -> (ClusterView, isCurrent: Bool) {
-        switch await ClusterView.current(of: names, areNew: areNew, timeout: KafkaLimits.leaderWaitMax, context) {
+        switch await ClusterView.current(of: names, areNew: areNew, context) {
         case .success(let view):
             context.session.server.hasKnownTopics.store(true, ordering: .relaxed)
             return (view, true)

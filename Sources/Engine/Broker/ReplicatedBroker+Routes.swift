@@ -1,0 +1,74 @@
+// What a client needs to reach the partitions: the wait for the first leaders of new ones, and a description that costs
+// the partitions nothing. A partition that has ever had records, or has lost its majority, must never delay an answer.
+package import Cluster
+import Raft
+import Synchronization
+
+extension ReplicatedBroker {
+    /// Nanoseconds between two looks at the new partitions.
+    private static let lookInterval: UInt64 = 5_000_000
+    /// Nanoseconds in which the next partition must get its leader, or the wait ends.
+    private static let standstillTime: UInt64 = 5_000_000_000
+    /// Milliseconds in which a node without the cluster's majority must confirm the partitions that it leads.
+    private static let minorityWaitMilliseconds: UInt32 = 250
+
+    /// Completes once this node has every topic that was created before the call, with a closure that describes the
+    /// named ones. Call that on another thread, because thousands of partitions take milliseconds.
+    ///
+    /// Unlike ``describe(topics:waitMilliseconds:completion:)``, it wakes no partition. So it may name a leader that has
+    /// just been deposed, and the offsets prove nothing.
+    package func routes(
+        to names: [String],
+        completion: @escaping @Sendable (Result<@Sendable () -> ClusterDescription, RequestError>) -> Void
+    ) {
+        guard inbox.counters.hearsMajority.load(ordering: .relaxed) else {
+            return describe(topics: names, waitMilliseconds: Self.minorityWaitMilliseconds) { result in
+                completion(result.map { cluster in { @Sendable in cluster } })
+            }
+        }
+        catchUp(timeout: Self.confirmationTimeout) { [self] result in
+            completion(result.map { { @Sendable [self] in describe(records(named: names)) { _ in true } } })
+        }
+    }
+
+    package func awaitLeaders(
+        of names: [String], withOwnReplicas: Bool, waitMilliseconds: UInt32, completion: @escaping @Sendable () -> Void
+    ) {
+        let (now, records) = (clock(), names.compactMap(topics.record))
+        let partitions = records.flatMap { topic in topic.partitions.indices.map { (topic: topic.id, number: $0) } }
+        let end = now + UInt64(waitMilliseconds) * 1_000_000
+        look(at: partitions[...], withOwnReplicas, until: end, progressed: now, completion)
+    }
+
+    private func look(
+        at partitions: ArraySlice<(topic: UInt64, number: Int)>, _ withOwnReplicas: Bool, until end: UInt64,
+        progressed: UInt64, _ completion: @escaping @Sendable () -> Void
+    ) {
+        let rest = partitions.drop { partition in
+            topics.record(id: partition.topic).map { !isOpening(partition.number, of: $0, withOwnReplicas) } ?? true
+        }
+        let now = clock()
+        let progressed = rest.count < partitions.count ? now : progressed
+        guard !rest.isEmpty, now < min(end, progressed + Self.standstillTime) else { return completion() }
+        inbox.post(
+            .run { [self] host in
+                host.after(Self.lookInterval) { [self] in
+                    look(at: rest, withOwnReplicas, until: end, progressed: progressed, completion)
+                }
+            }, lane: .control)
+    }
+
+    /// Whether a partition without records is about to get a leader that serves.
+    /// - Parameter withOwnReplica: this node's replica must have heard from that leader too.
+    func isOpening(_ number: Int, of topic: TopicRecord, _ withOwnReplica: Bool = false) -> Bool {
+        let record = topic.partitions[number]
+        let status = statuses.status(of: record.group)
+        guard status?.lastIndex ?? 0 <= 1, !record.isMoving else { return false }
+        if status?.role == .leader { return topics.partition(record.group)?.appliedTerm == 0 }
+        let isBehind = withOwnReplica && status?.leader == nil && topic.isHeld(UInt32(number), by: member.id)
+        guard isBehind || statuses.leader(of: record.group) == nil, statuses.outage(of: record.group) == nil,
+            inbox.counters.hearsMajority.load(ordering: .relaxed)
+        else { return false }
+        return record.replicas.count(where: silentMembers.contains) * 2 < record.replicas.count
+    }
+}
