@@ -16,8 +16,7 @@ struct ConsumerMembership: Hashable, Sendable {
 
     mutating func raiseEpoch(to lowest: Int32) { epoch = max(epoch, lowest) }
 
-    /// The instance id, with its own bytes, that equals this one as a string.
-    func spelling(ofInstance id: String) -> String? { memberByInstance[id].flatMap { members[$0]?.instanceID } }
+    func member(withInstance id: String) -> ConsumerMember? { memberByInstance[id].flatMap { members[$0] } }
 
     /// The earliest revocation deadline.
     var deadline: UInt64? { members.values.compactMap(\.revocationDeadline).min() }

@@ -175,6 +175,17 @@ extension GroupCoordinator {
         try groups[name.group]?.classic.checkInstance(instanceID, of: name.member)
     }
 
+    /// The command for Kafka's LeaveGroup. Administrators send it for members of either protocol.
+    package func command(for leave: ClassicLeave) -> GroupCommand {
+        guard let group = groups[leave.group], group.type == .consumer,
+            let member = leave.instanceID.map(group.consumer.member(withInstance:)) ?? group.consumer.members[leave.memberID]
+        else { return .classicLeave(leave) }
+        return .heartbeat(
+            GroupHeartbeat(
+                group: leave.group, memberID: leave.memberID.isEmpty ? member.id : leave.memberID, memberEpoch: -1,
+                time: leave.time, instanceID: leave.instanceID))
+    }
+
     /// When the leader proposes the next ``GroupCommand/tick(_:)``, apart from silent members.
     ///
     /// - Complexity: linear in groups and members; ask about once in 100 ms.

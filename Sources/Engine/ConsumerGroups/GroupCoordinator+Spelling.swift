@@ -18,7 +18,7 @@ extension GroupCoordinator {
         if member?.utf8.elementsEqual(name.member.utf8) == false { return true }
         guard let instance else { return false }
         let known =
-            group.consumer.spelling(ofInstance: instance)
+            group.consumer.member(withInstance: instance)?.instanceID
             ?? group.classic.members.values.first { $0.instanceID == instance }?.instanceID
         return known?.utf8.elementsEqual(instance.utf8) == false
     }

@@ -150,14 +150,14 @@ extension ReplicatedGroups {
         }
     }
 
-    /// Removes a member from a classic group. The service fills in the request's time.
+    /// Removes a member of either protocol. The service fills in the request's time.
     package func leave(_ leave: ClassicLeave, completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {
         order(leave.group, completion) { groups, leadership in
             let name = GroupMemberName(group: leave.group, member: leave.memberID)
             if groups.hasLookalike(of: name, instance: leave.instanceID) { return .failure(.lookalikeMember) }
             var leave = leave
             leave.time = leadership.time
-            return .success(.classicLeave(leave))
+            return .success(groups.command(for: leave))
         }
     }
 }
