@@ -98,7 +98,7 @@ package struct GroupMemberDescription: Hashable, Sendable {
     package let epoch: Int32
     /// The topics that it reads.
     package var subscribedTopics: [String] = []
-    /// The partitions that it may read.
+    /// The partitions that it holds, including those that it has yet to give up.
     package var assignment: [TopicPartition] = []
     /// The member's target assignment.
     package var target: [TopicPartition] = []
@@ -336,7 +336,7 @@ extension ConsumerMembership {
         members.values.map {
             GroupMemberDescription(
                 id: $0.id, instanceID: $0.instanceID, clientID: $0.clientID, clientHost: $0.clientHost, epoch: $0.epoch,
-                subscribedTopics: $0.subscribed, assignment: $0.assigned.elements, target: $0.target.elements,
+                subscribedTopics: $0.subscribed, assignment: $0.owned.elements, target: $0.target.elements,
                 kafka: $0.kafka)
         }
     }
