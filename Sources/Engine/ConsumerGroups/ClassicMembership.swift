@@ -172,8 +172,12 @@ struct ClassicMembership: Hashable, Sendable {
 
     private mutating func becomeEmpty() {
         assert(members.isEmpty, "only a group without members becomes empty")
+        let type = protocolType
         self = Self(generation: generation.nextEpoch)
+        protocolType = type
     }
+
+    mutating func forgetProtocolType() { protocolType = "" }
 
     /// Asks everybody to join again.
     private mutating func prepare(joined: String?, time: UInt64) {

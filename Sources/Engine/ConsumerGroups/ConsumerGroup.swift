@@ -49,7 +49,7 @@ struct ConsumerGroup: Hashable, Sendable {
     mutating func heartbeat(_ heartbeat: GroupHeartbeat, limits: GroupLimits) throws(GroupError) {
         try become(.consumer)
         try consumer.heartbeat(heartbeat, limits: limits)
-        noteMembers(at: heartbeat.time)
+        noteMembers(at: heartbeat.time, limits: limits)
     }
 
     mutating func join(_ join: ClassicJoin, limits: GroupLimits) throws(GroupError) {
@@ -61,19 +61,19 @@ struct ConsumerGroup: Hashable, Sendable {
         try classic.sync(sync, limits: limits)
     }
 
-    mutating func leave(_ leave: ClassicLeave) throws(GroupError) {
+    mutating func leave(_ leave: ClassicLeave, limits: GroupLimits) throws(GroupError) {
         try classic.leave(leave)
-        noteMembers(at: leave.time)
+        noteMembers(at: leave.time, limits: limits)
     }
 
     /// Ends the sessions of `silent` members and whatever else is due; answers whether anything has changed.
-    mutating func tick(_ time: UInt64, silent: [String]) -> Bool {
+    mutating func tick(_ time: UInt64, silent: [String], limits: GroupLimits) -> Bool {
         guard memberCount > 0 else { return false }
         let isChanged =
             type == .classic
             ? [classic.remove(silent, time: time), classic.endLatePhase(at: time)]
             : [consumer.remove(silent), consumer.fenceLateMembers(at: time)]
-        noteMembers(at: time)
+        noteMembers(at: time, limits: limits)
         return isChanged.contains(true)
     }
 
@@ -87,11 +87,13 @@ struct ConsumerGroup: Hashable, Sendable {
         if type == .consumer { consumer.raiseEpoch(to: lowest) }
     }
 
-    private mutating func noteMembers(at time: UInt64) {
+    private mutating func noteMembers(at time: UInt64, limits: GroupLimits) {
         assert(
             (type == .consumer || consumer.members.isEmpty) && (type == .classic || classic.members.isEmpty),
             "all members have their group's type")
-        if memberCount == 0 { emptySince = time }
+        guard memberCount == 0 else { return }
+        emptySince = time
+        if !limits.keepsProtocolType { classic.forgetProtocolType() }
     }
 
     /// Changes the group's type. The epoch continues, so that an old epoch never becomes valid again.

@@ -49,6 +49,7 @@ extension GroupLimits {
         limits.sessionTimeoutMs = least...max(settings.sessionTimeoutMsMax, least)
         (limits.rebalanceTimeoutMsMax, limits.retentionMs) = (.max, settings.retentionMs)
         if settings.archivesGroups { limits.bareRetentionMsMax = GroupLimits().retentionMs }
+        limits.keepsProtocolType = settings.archivesGroups
         return limits
     }
 }

@@ -100,7 +100,10 @@ package struct GroupCoordinator: Sendable {
                     try group.sync(sync, limits: limits)
                 }
             case .classicLeave(let leave):
-                try update(leave.group, member: leave.memberID) { group throws(GroupError) in try group.leave(leave) }
+                let limits = limits
+                try update(leave.group, member: leave.memberID) { group throws(GroupError) in
+                    try group.leave(leave, limits: limits)
+                }
             }
             return .success(.done)
         } catch {
@@ -174,7 +177,7 @@ package struct GroupCoordinator: Sendable {
         }
         for name in due.map(\.name).sorted() {
             guard var group = groups[name] else { continue }
-            if group.tick(tick.time, silent: silent[name] ?? []) { store(group) }
+            if group.tick(tick.time, silent: silent[name] ?? [], limits: limits) { store(group) }
             if group.isExpired(at: tick.time, limits: limits), !held.holds(group: name) { removeGroup(name) }
         }
     }

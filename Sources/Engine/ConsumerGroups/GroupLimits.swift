@@ -38,6 +38,8 @@ package struct GroupLimits: Hashable, Sendable {
     package var retentionMs: UInt64 = 7 * 24 * 3_600 * 1_000
     /// How long a group with neither members nor offsets stays at most, in milliseconds.
     var bareRetentionMsMax: UInt64 = .max
+    /// Whether a classic group keeps its protocol type when its last member leaves (feature level 10).
+    var keepsProtocolType: Bool = false
     /// How long an empty classic group waits for more members after the first, in milliseconds.
     package var initialRebalanceDelayMs: UInt32 = 3_000
 

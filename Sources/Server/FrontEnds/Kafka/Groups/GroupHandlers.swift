@@ -87,7 +87,7 @@ extension GroupDescription {
     /// Most clients know only the states of classic groups.
     fileprivate var kafkaState: String { (state == .reconciling ? GroupState.completingRebalance : state).rawValue }
 
-    /// Empty for a group that never had members. A classic group forgets its type when its last member leaves.
+    /// Empty for a group that never had members. Below feature level 10, an empty classic group forgets its type.
     fileprivate var kafkaProtocolType: String {
         type == .simple ? "" : protocolType.isEmpty ? ConsumerProtocol.type : protocolType
     }
