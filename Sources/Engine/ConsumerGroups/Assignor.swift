@@ -47,7 +47,7 @@ struct AssignmentTask {
         zip(topics, subscribers).map { topic, members in
             guard !members.isEmpty else { return [] }
             let (share, more) = Int(topic.partitions).quotientAndRemainder(dividingBy: members.count)
-            return members.enumerated().flatMap { place, member in
+            return members.prefix(Int(topic.partitions)).enumerated().flatMap { place, member in
                 repeatElement(member, count: place < more ? share + 1 : share)
             }
         }
@@ -81,14 +81,18 @@ private struct UniformDivision {
         for topic in order { fill(topic) }
         for _ in 0..<Self.passesMax {
             var isEven = true
-            for topic in order {
-                if let most = loads.max(), let least = loads.min(), most - least <= 1 { return owners }
-                if balance(topic) { isEven = false }
+            if hasEqualLoads { break }
+            for topic in order where balance(topic) {
+                if hasEqualLoads { return owners }
+                isEven = false
             }
             if isEven { break }
         }
         return owners
     }
+
+    /// Whether the loads of all members differ by at most one.
+    private var hasEqualLoads: Bool { (loads.max() ?? 0) - (loads.min() ?? 0) <= 1 }
 
     private mutating func keepPrevious() {
         // A member's old partitions are sorted by topic id, so each topic is looked up once per member.

@@ -148,6 +148,7 @@ struct ConsumerMembership: Hashable, Sendable {
     private func news(
         in layouts: [TopicLayout], limits: GroupLimits, isRead: (String) -> Bool
     ) -> [TopicLayout] {
+        guard layouts.contains(where: { topics[$0.name] != $0 }) else { return [] }
         var total = topics.values.reduce(0) { $0 + Int($1.partitions) }
         return layouts.compactMap { layout in
             guard isRead(layout.name) else { return nil }
@@ -241,15 +242,7 @@ struct ConsumerMembership: Hashable, Sendable {
         var layouts: [TopicLayout] = []
         for layout in topics.values.sorted(by: { ($0.id, $0.name) < ($1.id, $1.name) })
         where layouts.last?.id != layout.id { layouts.append(layout) }
-        let numbers = Dictionary(uniqueKeysWithValues: layouts.enumerated().map { ($1.name, $0) })
-        var subscribers = [[Int]](repeating: [], count: layouts.count)
-        var last: (names: [String], topics: [Int]) = ([], [])
-        for (number, member) in sorted.enumerated() {
-            if member.subscribed != last.names {
-                last = (member.subscribed, member.subscribed.compactMap { numbers[$0] })
-            }
-            for topic in last.topics { subscribers[topic].append(number) }
-        }
+        let subscribers = subscribers(of: layouts, among: sorted)
         for (layout, members) in zip(layouts, subscribers) where members.isEmpty { topics[layout.name] = nil }
         let task = AssignmentTask(topics: layouts, subscribers: subscribers, previous: sorted.map(\.target))
         for (member, target) in zip(sorted, task.assign(assignor)) where member.target != target || member.isAway {
@@ -257,6 +250,33 @@ struct ConsumerMembership: Hashable, Sendable {
             next.target = target
             if next.isAway { next.goAway() }
             replace(member, with: next)
+        }
+    }
+
+    /// Returns each topic's subscribers as places in `sorted`. Topics with the same subscribers share one array, so the
+    /// work grows with the distinct subscriptions, not with members times topics.
+    private func subscribers(of layouts: [TopicLayout], among sorted: [ConsumerMember]) -> [[Int]] {
+        let numbers = Dictionary(uniqueKeysWithValues: layouts.enumerated().map { ($1.name, $0) })
+        var cohortNumbers: [[String]: Int] = [:]
+        var cohorts: [[Int]] = []
+        var cohortsByTopic = [[Int]](repeating: [], count: layouts.count)
+        var cohort = 0
+        for (place, member) in sorted.enumerated() {
+            if place == 0 || member.subscribed != sorted[place - 1].subscribed {
+                cohort = cohortNumbers[member.subscribed] ?? cohorts.count
+            }
+            if cohort == cohorts.count {
+                cohortNumbers[member.subscribed] = cohort
+                cohorts.append([])
+                for topic in member.subscribed.compactMap({ numbers[$0] }) { cohortsByTopic[topic].append(cohort) }
+            }
+            cohorts[cohort].append(place)
+        }
+        var merged: [[Int]: [Int]] = [:]
+        return cohortsByTopic.map { readers in
+            let places = merged[readers] ?? readers.flatMap { cohorts[$0] }.sorted()
+            merged[readers] = places
+            return places
         }
     }
 }

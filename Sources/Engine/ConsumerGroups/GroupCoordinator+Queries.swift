@@ -296,6 +296,17 @@ extension GroupCoordinator {
 }
 
 extension GroupDescription {
+    /// The topics that any member reads.
+    package var subscribedTopics: Set<String> {
+        var (names, last): (Set<String>, [String]) = ([], [])
+        // Members mostly share one array, which is compared by its address.
+        for member in members where member.subscribedTopics != last {
+            last = member.subscribedTopics
+            names.formUnion(last)
+        }
+        return names
+    }
+
     /// Fills in the partitions of Kafka's consumers, whose assignments name topics.
     /// - Parameter layout: describes the topic with a name; nil if there is none.
     package func resolvingAssignments(by layout: (String) -> TopicLayout?) -> GroupDescription {

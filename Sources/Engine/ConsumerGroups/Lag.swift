@@ -38,7 +38,7 @@ extension Lag {
     ) {
         self.init()
         let committed = Dictionary(offsets.map { ($0.value.partition, $0.value.offset) }) { $1 }
-        let names = Set(offsets.map(\.value.topicName)).union(group.members.flatMap(\.subscribedTopics))
+        let names = Set(offsets.map(\.value.topicName)).union(group.subscribedTopics)
         for topic in names.compactMap(layout) {
             for number in 0..<topic.partitions {
                 let partition = TopicPartition(topic: topic.id, partition: number)

@@ -290,7 +290,7 @@ enum CommitHandlers {
         }
         // As in Kafka, the offsets of the other topics go (KIP-496). The coordinator checks this again.
         let found = try? await calls.read(.describeGroup(group)) { $0.groups.describe(group, completion: $1) }.get()
-        let subscribed = Set(found?.members.flatMap(\.subscribedTopics) ?? [])
+        let subscribed = found?.subscribedTopics ?? []
         for place in entries.indices where entries[place].code == nil && subscribed.contains(entries[place].topic) {
             entries[place].code = .groupSubscribedToTopic
         }
