@@ -154,42 +154,58 @@ struct ConsumerGroup: Hashable, Sendable {
 }
 
 extension ConsumerGroup {
-    /// The group's stored record. Offsets have their own records.
+    /// The group's stored record. Offsets have their own records, and in version 3 the members have too.
     var record: [UInt8] {
         var writer = ByteWriter()
-        let hasKafkaMembers = consumer.hasKafkaMembers
-        writer.write(hasKafkaMembers ? Self.versionWithKafkaMembers : Self.version)
-        writer.write(type.rawValue)
-        writer.put(emptySince)
+        let version: Version =
+            consumer.hasMemberRecords ? .withoutMembers : consumer.hasKafkaMembers ? .withKafkaMembers : .plain
+        writer.put(version.rawValue, type.rawValue, emptySince)
         switch type {
         case .simple: break
+        case .consumer where version == .withoutMembers: consumer.writeWithoutMembers(to: &writer)
         case .consumer: writer.put(consumer)
         case .classic: writer.put(classic)
         }
-        if hasKafkaMembers { consumer.writeKafkaMembers(to: &writer) }
+        if version == .withKafkaMembers { consumer.writeKafkaMembers(to: &writer) }
         return writer.bytes
     }
 
+    /// The changes of the group's and its members' records that turn `old` into this group.
+    func changes(since old: Self?) -> [GroupChange] {
+        let isSame = old.map { $0.emptySince == emptySince && consumer.differsOnlyInMembers(from: $0.consumer) } ?? false
+        let members = consumer.memberRecords(changedSince: old?.consumer ?? ConsumerMembership()).map {
+            GroupChange(key: GroupKey.member(group: name, id: $0.id).bytes, value: $0.record)
+        }
+        return isSame ? members : [GroupChange(key: GroupKey.group(name).bytes, value: record)] + members
+    }
+
+    /// Returns false if the record is damaged.
+    mutating func load(member id: String, record: [UInt8]) -> Bool { consumer.load(member: id, record: record) }
+
     init?(name: String, record: [UInt8]) {
         var reader = ByteReader(record[...])
-        guard let version = reader.read(UInt8.self), version == Self.version || version == Self.versionWithKafkaMembers,
+        guard let version = reader.read(UInt8.self).flatMap({ Version(rawValue: $0) }),
             let type = reader.read(UInt8.self).flatMap({ GroupType(rawValue: $0) }),
-            let emptySince = UInt64(from: &reader)
+            let emptySince = UInt64(from: &reader), type == .consumer || version != .withoutMembers
         else { return nil }
         self.init(name: name, time: emptySince)
         self.type = type
         switch type {
         case .simple: break
         case .consumer:
-            guard let members = ConsumerMembership(from: &reader) else { return nil }
+            let members =
+                version == .withoutMembers
+                ? ConsumerMembership(withoutMembersFrom: &reader) : ConsumerMembership(from: &reader)
+            guard let members else { return nil }
             consumer = members
         case .classic:
             guard let members = ClassicMembership(from: &reader) else { return nil }
             classic = members
         }
-        guard version == Self.version || consumer.readKafkaMembers(from: &reader), reader.isAtEnd else { return nil }
+        guard version != .withKafkaMembers || consumer.readKafkaMembers(from: &reader), reader.isAtEnd else {
+            return nil
+        }
     }
 
-    private static let version: UInt8 = 1
-    private static let versionWithKafkaMembers: UInt8 = 2
+    private enum Version: UInt8 { case plain = 1, withKafkaMembers, withoutMembers }
 }

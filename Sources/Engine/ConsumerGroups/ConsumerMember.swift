@@ -14,7 +14,8 @@ struct ConsumerMember: Hashable, Sendable {
     private(set) var assignor: Assignor?
     /// The group epoch that the member has reached.
     private(set) var epoch: Int32 = 0
-    /// The epoch before, which a member still names when an answer was lost.
+    /// The epoch before, which a member still names when an answer was lost. A member that follows its group may name
+    /// any epoch from this one on.
     private(set) var previousEpoch: Int32 = 0
     /// The partitions that the member may read.
     private(set) var assigned = PartitionSet()
@@ -28,8 +29,10 @@ struct ConsumerMember: Hashable, Sendable {
     private(set) var isAway = false
     /// Nil for Strata's own clients.
     var kafka: KafkaMember?
-    /// The partitions that a Kafka member was given in its current epoch.
+    /// The partitions that a Kafka member was given in its current epoch. Empty in a group with member records.
     var gained: PartitionSet = PartitionSet()
+    /// The epoch in which the member got each partition that it owns. Nil in a group without member records.
+    private var assignmentEpochs: [TopicPartition: Int32]?
 
     init(id: String, instanceID: String?) {
         self.id = id
@@ -40,6 +43,10 @@ struct ConsumerMember: Hashable, Sendable {
 
     /// The name that outlives a restart of the member's process, if it has one.
     var lastingName: String { instanceID ?? id }
+
+    /// Whether the member gets a new group epoch without a command, as long as its target stays. Strata's own members
+    /// don't, because they must commit with their exact epoch.
+    private var followsGroup: Bool { kafka != nil && assignmentEpochs != nil }
 
     func subscribes(to topic: String) -> Bool {
         let place = subscribed.partitioningIndex { $0 >= topic }
@@ -55,7 +62,9 @@ struct ConsumerMember: Hashable, Sendable {
         member.rebalanceTimeoutMs = heartbeat.rebalanceTimeoutMs
         member.sessionTimeoutMs = heartbeat.sessionTimeoutMs
         member.kafka = heartbeat.kafka
-        if kafka == nil || member.kafka == nil { member.gained = member.kafka == nil ? PartitionSet() : owned }
+        if assignmentEpochs == nil, kafka == nil || member.kafka == nil {
+            member.gained = member.kafka == nil ? PartitionSet() : owned
+        }
         if let topics = heartbeat.subscribedTopics, topics != subscribed { member.subscribed = Set(topics).sorted() }
         if let name = heartbeat.assignor {
             guard let assignor = Assignor(rawValue: name) else { throw .unsupportedAssignor(name) }
@@ -64,12 +73,22 @@ struct ConsumerMember: Hashable, Sendable {
         return member
     }
 
-    /// Kafka's clients commit with the epoch that they knew last. The previous epoch is accepted too, for the
-    /// partitions that the member has owned since that epoch (KIP-1251).
+    /// Whether a heartbeat may name this epoch.
+    func mayName(_ named: Int32) -> Bool {
+        followsGroup ? named.isEpoch(from: previousEpoch, through: epoch) : named == epoch || named == previousEpoch
+    }
+
+    /// Kafka's clients commit with the epoch in which they read the records. An older epoch is accepted for the
+    /// partitions that the member has owned since then (KIP-1251). Without member records, only the previous one is.
     func mayCommit(_ offsets: [OffsetToCommit], in named: Int32) -> Bool {
-        guard named != epoch, kafka != nil, named == previousEpoch, named > 0 else { return named == epoch }
-        let held = owned.subtracting(gained)
-        return offsets.allSatisfy { held.contains($0.partition) }
+        guard named != epoch, kafka != nil, named > 0 else { return named == epoch }
+        guard let assignmentEpochs else {
+            let held = owned.subtracting(gained)
+            return named == previousEpoch && offsets.allSatisfy { held.contains($0.partition) }
+        }
+        return offsets.allSatisfy { offset in
+            assignmentEpochs[offset.partition].map { named.isEpoch(from: $0, through: epoch) } ?? false
+        }
     }
 
     func wantsTheSame(as other: Self) -> Bool { subscribed == other.subscribed && assignor == other.assignor }
@@ -79,15 +98,17 @@ struct ConsumerMember: Hashable, Sendable {
     ///
     /// - Parameters:
     ///   - reported: the partitions that the member reads now; nil when it did not say.
+    ///   - named: the epoch of its heartbeat.
     ///   - isFree: whether no other member owns a partition.
     func reconciled(
-        groupEpoch: Int32, reported: PartitionSet?, time: UInt64, isFree: (TopicPartition) -> Bool
+        groupEpoch: Int32, reported: PartitionSet?, named: Int32, time: UInt64, isFree: (TopicPartition) -> Bool
     ) -> Self {
         var next = self
         let lost = assigned.subtracting(target)
         next.assigned = assigned.subtracting(lost)
         next.revoking = revoking.union(lost)
         if let reported { next.revoking = next.revoking.intersection(reported) }
+        next.forgetReleased()
         guard next.revoking.isEmpty else {
             if !next.revoking.isSubset(of: revoking) || revocationDeadline == nil {
                 next.revocationDeadline = time.after(rebalanceTimeoutMs)
@@ -96,7 +117,7 @@ struct ConsumerMember: Hashable, Sendable {
         }
         next.revocationDeadline = nil
         if epoch != groupEpoch {
-            next.previousEpoch = epoch
+            next.previousEpoch = followsGroup && named > 0 ? named : epoch
             next.epoch = groupEpoch
             next.gained = PartitionSet()
         }
@@ -105,8 +126,33 @@ struct ConsumerMember: Hashable, Sendable {
         let own = owned
         let gained = missing.elements.filter { own.contains($0) || isFree($0) }
         next.assigned = next.assigned.union(PartitionSet(sorted: gained))
-        if kafka != nil { next.gained = next.gained.union(PartitionSet(sorted: gained)) }
+        if assignmentEpochs != nil {
+            for partition in gained { next.assignmentEpochs?[partition] = groupEpoch }
+        } else if kafka != nil {
+            next.gained = next.gained.union(PartitionSet(sorted: gained))
+        }
         return next
+    }
+
+    /// Moves on with the group, whose new target changes nothing for this member.
+    mutating func follow(from old: Int32, to new: Int32) {
+        if followsGroup, epoch == old, revoking.isEmpty, !isAway { epoch = new }
+    }
+
+    /// Begins to keep the epoch of each partition, as far as it is known.
+    mutating func keepAssignmentEpochs() {
+        guard assignmentEpochs == nil else { return }
+        let kept = kafka != nil && previousEpoch > 0 ? previousEpoch : epoch
+        assignmentEpochs = Dictionary(
+            uniqueKeysWithValues: owned.elements.map { ($0, gained.contains($0) ? epoch : kept) })
+        gained = PartitionSet()
+    }
+
+    private mutating func forgetReleased() {
+        guard let epochs = assignmentEpochs, epochs.count != assigned.elements.count + revoking.elements.count else {
+            return
+        }
+        assignmentEpochs = epochs.filter { assigned.contains($0.key) || revoking.contains($0.key) }
     }
 
     /// A restarted member rejoins. It has nothing to revoke and keeps its assignment.
@@ -114,6 +160,7 @@ struct ConsumerMember: Hashable, Sendable {
         isAway = false
         revoking = PartitionSet()
         revocationDeadline = nil
+        forgetReleased()
     }
 
     /// A static member leaves temporarily. Only its assigned partitions that are in its target stay reserved.
@@ -122,6 +169,7 @@ struct ConsumerMember: Hashable, Sendable {
         revoking = PartitionSet()
         revocationDeadline = nil
         assigned = assigned.intersection(target)
+        forgetReleased()
     }
 }
 
@@ -166,5 +214,38 @@ extension ConsumerMember {
         self.target = target
         self.revocationDeadline = revocationDeadline
         self.isAway = isAway
+    }
+}
+
+// MARK: - The member's own record
+
+extension ConsumerMember {
+    /// Stands in a record for the group's epoch, so that following the group does not change the record.
+    private static let groupEpochMark: Int32 = -1
+
+    /// The member as its record has it.
+    func stored(groupEpoch: Int32) -> Self {
+        guard followsGroup, epoch == groupEpoch else { return self }
+        var member = self
+        member.epoch = Self.groupEpochMark
+        return member
+    }
+
+    var record: [UInt8] {
+        var writer = ByteWriter()
+        write(to: &writer, after: nil)
+        writer.put(kafka, owned.elements.map { assignmentEpochs?[$0] ?? 0 })
+        return writer.bytes
+    }
+
+    init?(record: [UInt8], groupEpoch: Int32) {
+        var reader = ByteReader(record[...])
+        self.init(from: &reader, after: nil)
+        guard let (kafka, epochs) = reader.take(KafkaMember?.self, [Int32].self), reader.isAtEnd,
+            epochs.count == owned.elements.count
+        else { return nil }
+        self.kafka = kafka
+        assignmentEpochs = Dictionary(uniqueKeysWithValues: zip(owned.elements, epochs))
+        if epoch == Self.groupEpochMark { epoch = groupEpoch }
     }
 }

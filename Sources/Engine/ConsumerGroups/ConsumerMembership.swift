@@ -8,6 +8,9 @@ struct ConsumerMembership: Hashable, Sendable {
     private(set) var members: [String: ConsumerMember] = [:]
     /// The subscribed topics that exist, by name.
     private(set) var topics: [String: TopicLayout] = [:]
+    /// Whether each member has a record of its own, so that a command writes only the members that it changes. The
+    /// first heartbeat of feature level 10 sets this. It stays, because the next leader may learn of that level late.
+    private(set) var hasMemberRecords: Bool = false
     /// Everything that some member owns.
     private var owned: Set<TopicPartition> = []
     private var memberByInstance: [String: String] = [:]
@@ -34,6 +37,10 @@ struct ConsumerMembership: Hashable, Sendable {
     // MARK: Heartbeats
 
     mutating func heartbeat(_ heartbeat: GroupHeartbeat, limits: GroupLimits) throws(GroupError) {
+        if !hasMemberRecords, limits.makesMemberRecords {
+            hasMemberRecords = true
+            for id in Array(members.keys) { members[id]?.keepAssignmentEpochs() }
+        }
         switch heartbeat.memberEpoch {
         case 1...: try proceed(heartbeat, limits: limits)
         case 0: try join(heartbeat, limits: limits)
@@ -58,7 +65,7 @@ struct ConsumerMembership: Hashable, Sendable {
             let updated = try? member.adopting(heartbeat), updated == member,
             news(in: heartbeat.topics, limits: limits, isRead: member.subscribes).isEmpty
         else { return false }
-        return reconciled(member, reported: heartbeat.ownedPartitions, time: heartbeat.time) == member
+        return reconciled(member, reported: heartbeat.ownedPartitions, by: heartbeat) == member
     }
 
     private mutating func join(_ heartbeat: GroupHeartbeat, limits: GroupLimits) throws(GroupError) {
@@ -81,16 +88,17 @@ struct ConsumerMembership: Hashable, Sendable {
             throw .groupFull(group: heartbeat.group, membersMax: limits.membersPerGroupMax)
         }
         var member = old ?? ConsumerMember(id: heartbeat.memberID, instanceID: heartbeat.instanceID)
+        if hasMemberRecords { member.keepAssignmentEpochs() }
         member = try member.adopting(heartbeat)
         member.comeBack()
         try store(member, insteadOf: old, heartbeat, limits: limits)
-        settle(member.id, reported: [], time: heartbeat.time)
+        settle(member.id, reported: [], by: heartbeat)
     }
 
     private mutating func proceed(_ heartbeat: GroupHeartbeat, limits: GroupLimits) throws(GroupError) {
         let old = try verifiedMember(of: heartbeat)
         try store(old.adopting(heartbeat), insteadOf: old, heartbeat, limits: limits)
-        settle(old.id, reported: heartbeat.ownedPartitions, time: heartbeat.time)
+        settle(old.id, reported: heartbeat.ownedPartitions, by: heartbeat)
     }
 
     /// Stores a member, and computes a new target if its subscription, assignor or topics changed.
@@ -130,12 +138,12 @@ struct ConsumerMembership: Hashable, Sendable {
         return member
     }
 
-    /// Returns the member if the heartbeat has its current epoch (or the previous one, after a lost answer) and reports
+    /// Returns the member if the heartbeat has its current epoch (or one that it may not have left yet) and reports
     /// only partitions that it owns.
     private func verifiedMember(of heartbeat: GroupHeartbeat) throws(GroupError) -> ConsumerMember {
         let member = try member(of: heartbeat)
         let epoch = heartbeat.memberEpoch
-        guard !member.isAway, epoch == member.epoch || epoch == member.previousEpoch,
+        guard !member.isAway, member.mayName(epoch),
             heartbeat.ownedPartitions.map({ PartitionSet($0).isSubset(of: member.owned) }) ?? true
         else { throw .fencedMemberEpoch(member: member.id, epoch: epoch) }
         return member
@@ -197,9 +205,9 @@ struct ConsumerMembership: Hashable, Sendable {
         remove(members.values.filter { $0.revocationDeadline.map { $0 <= time } ?? false }.map(\.id).sorted())
     }
 
-    private mutating func settle(_ id: String, reported: [TopicPartition]?, time: UInt64) {
+    private mutating func settle(_ id: String, reported: [TopicPartition]?, by heartbeat: GroupHeartbeat) {
         guard let member = members[id] else { return }
-        let next = reconciled(member, reported: reported, time: time)
+        let next = reconciled(member, reported: reported, by: heartbeat)
         assert(next.assigned.isSubset(of: next.target), "a member reads only partitions of its target")
         assert(
             next.epoch == (next.revoking.isEmpty ? epoch : member.epoch),
@@ -211,13 +219,16 @@ struct ConsumerMembership: Hashable, Sendable {
         replace(member, with: next)
     }
 
-    private func reconciled(_ member: ConsumerMember, reported: [TopicPartition]?, time: UInt64) -> ConsumerMember {
-        member.reconciled(groupEpoch: epoch, reported: reported.map { PartitionSet($0) }, time: time) {
-            !owned.contains($0)
-        }
+    private func reconciled(
+        _ member: ConsumerMember, reported: [TopicPartition]?, by heartbeat: GroupHeartbeat
+    ) -> ConsumerMember {
+        member.reconciled(
+            groupEpoch: epoch, reported: reported.map { PartitionSet($0) }, named: heartbeat.memberEpoch,
+            time: heartbeat.time
+        ) { !owned.contains($0) }
     }
 
-    /// The only place that writes members, so that the two indexes always fit them.
+    /// The only place that changes ids or partitions of members, so that the two indexes always fit them.
     private mutating func replace(_ old: ConsumerMember?, with new: ConsumerMember?) {
         if let old {
             members[old.id] = nil
@@ -237,7 +248,8 @@ struct ConsumerMembership: Hashable, Sendable {
 
     /// Begins a new epoch with a new target.
     private mutating func retarget() {
-        epoch = epoch.nextEpoch
+        let oldEpoch = epoch
+        epoch = oldEpoch.nextEpoch
         let sorted = members.values.sorted { ($0.lastingName, $0.id) < ($1.lastingName, $1.id) }
         var layouts: [TopicLayout] = []
         for layout in topics.values.sorted(by: { ($0.id, $0.name) < ($1.id, $1.name) })
@@ -245,7 +257,11 @@ struct ConsumerMembership: Hashable, Sendable {
         let subscribers = subscribers(of: layouts, among: sorted)
         for (layout, members) in zip(layouts, subscribers) where members.isEmpty { topics[layout.name] = nil }
         let task = AssignmentTask(topics: layouts, subscribers: subscribers, previous: sorted.map(\.target))
-        for (member, target) in zip(sorted, task.assign(assignor)) where member.target != target || member.isAway {
+        for (member, target) in zip(sorted, task.assign(assignor)) {
+            guard member.target != target || member.isAway else {
+                members[member.id]?.follow(from: oldEpoch, to: epoch)
+                continue
+            }
             var next = member
             next.target = target
             if next.isAway { next.goAway() }
@@ -327,5 +343,62 @@ extension ConsumerMembership: GroupCoded {
             replace(nil, with: member)
             previous = member
         }
+    }
+}
+
+// MARK: - A record for each member
+
+extension ConsumerMembership {
+    /// Writes all but the members, for version 3 of a group's record.
+    func writeWithoutMembers(to writer: inout ByteWriter) { writer.put(epoch, topics.values.sorted { $0.name < $1.name }) }
+
+    init?(withoutMembersFrom reader: inout ByteReader) {
+        guard let (epoch, topics) = reader.take(Int32.self, [TopicLayout].self) else { return nil }
+        self.init(epoch: epoch)
+        for layout in topics { self.topics[layout.name] = layout }
+        hasMemberRecords = true
+    }
+
+    /// Whether both have member records, and differ at most in those.
+    func differsOnlyInMembers(from other: Self) -> Bool {
+        hasMemberRecords && other.hasMemberRecords && epoch == other.epoch && topics == other.topics
+    }
+
+    /// Adds a member from its record. Returns false if the record is malformed, or does not fit the other members.
+    mutating func load(member id: String, record: [UInt8]) -> Bool {
+        guard hasMemberRecords, var member = ConsumerMember(record: record, groupEpoch: epoch), member.id == id,
+            members[id] == nil, member.instanceID.flatMap({ memberByInstance[$0] }) == nil,
+            owned.isDisjoint(with: member.owned.elements)
+        else { return false }
+        member.shareSubscription(with: members.values)
+        replace(nil, with: member)
+        return true
+    }
+
+    /// Whether each partition is in one member's target. It may not be after a salvage has lost a member's record.
+    var hasWholeTarget: Bool {
+        let targets = members.values.flatMap(\.target.elements)
+        return Set(targets).count == targets.count
+            && targets.count == topics.values.reduce(0) { $0 + Int($1.partitions) }
+    }
+
+    /// The records of the members that differ from those of `old`, by id. Nil deletes a record.
+    func memberRecords(changedSince old: Self) -> [(id: String, record: [UInt8]?)] {
+        guard hasMemberRecords else { return [] }
+        let before = old.hasMemberRecords ? old.members : [:]
+        // Equal Unicode strings may differ in their bytes, and so in their keys.
+        func twin(of member: ConsumerMember, in others: [String: ConsumerMember]) -> ConsumerMember? {
+            others[member.id].flatMap { $0.id.utf8.elementsEqual(member.id.utf8) ? $0 : nil }
+        }
+        var (changes, stayed): ([(id: String, record: [UInt8]?)], Int) = ([], 0)
+        for member in members.values {
+            let (stored, earlier) = (member.stored(groupEpoch: epoch), twin(of: member, in: before))
+            if earlier != nil { stayed += 1 }
+            if earlier?.stored(groupEpoch: old.epoch) != stored { changes.append((member.id, stored.record)) }
+        }
+        if stayed < before.count {
+            for member in before.values where twin(of: member, in: members) == nil { changes.append((member.id, nil)) }
+        }
+        return changes.sorted { $0.id.utf8.lexicographicallyPrecedes($1.id.utf8) }
     }
 }

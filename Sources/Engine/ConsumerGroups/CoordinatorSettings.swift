@@ -15,7 +15,8 @@ package struct CoordinatorSettings: Hashable, Sendable {
     package var retentionMs: UInt64 = GroupLimits().retentionMs
     /// Whether evicted transactional ids go to the ``IDArchive``. Only commands of old logs lack it.
     package var archivesIDs: Bool = false
-    /// Whether evicted groups go to the ``GroupArchive``. It needs feature level 10, and implies ``archivesIDs``.
+    /// Whether evicted groups go to the ``GroupArchive``. It needs feature level 10, and implies ``archivesIDs``
+    /// and the other rules of that level.
     package var archivesGroups: Bool = false
 
     package init() {}
@@ -50,6 +51,7 @@ extension GroupLimits {
         (limits.rebalanceTimeoutMsMax, limits.retentionMs) = (.max, settings.retentionMs)
         if settings.archivesGroups { limits.bareRetentionMsMax = GroupLimits().retentionMs }
         limits.keepsProtocolType = settings.archivesGroups
+        limits.makesMemberRecords = settings.archivesGroups
         return limits
     }
 }

@@ -45,6 +45,7 @@ package struct GroupCoordinator: Sendable {
     ) throws(GroupError) {
         self.init(limits: limits)
         var offsets: [(group: String, offset: CommittedOffset)] = []
+        var members: [(group: String, id: String, record: [UInt8])] = []
         for (key, value) in records {
             switch GroupKey(key) {
             case .group(let name):
@@ -52,6 +53,7 @@ package struct GroupCoordinator: Sendable {
                     throw .corruptRecord("group \(name)")
                 }
                 groups[name] = group
+            case .member(let name, let id): members.append((name, id, value))
             case .offset(let name, let partition):
                 var reader = ByteReader(value[...])
                 guard let offset = CommittedOffset(from: &reader), reader.isAtEnd, offset.value.partition == partition
@@ -62,6 +64,9 @@ package struct GroupCoordinator: Sendable {
                     throw .corruptRecord("a key of \(key.count) bytes")
                 }
             }
+        }
+        for (name, id, record) in members where groups[name]?.load(member: id, record: record) != true {
+            throw .corruptRecord("member \(id) of group \(name)")
         }
         for (name, offset) in offsets {
             guard groups[name] != nil else { throw .corruptRecord("offset without its group \(name)") }
@@ -391,8 +396,7 @@ package struct GroupCoordinator: Sendable {
     private mutating func store(_ group: ConsumerGroup) {
         guard groups[group.name] != group else { return }
         if settings != nil, groups.count >= limits.groupsMax, groups[group.name] == nil { evictIdleGroups() }
-        groups[group.name] = group
-        changes.append(GroupChange(key: GroupKey.group(group.name).bytes, value: group.record))
+        changes += group.changes(since: groups.updateValue(group, forKey: group.name))
     }
 
     private mutating func removeGroup(_ name: String) {

@@ -40,6 +40,8 @@ package struct GroupLimits: Hashable, Sendable {
     var bareRetentionMsMax: UInt64 = .max
     /// Whether a classic group keeps its protocol type when its last member leaves (feature level 10).
     var keepsProtocolType: Bool = false
+    /// Whether a heartbeat gives its group ``ConsumerMembership/hasMemberRecords`` (feature level 10).
+    var makesMemberRecords: Bool = false
     /// How long an empty classic group waits for more members after the first, in milliseconds.
     package var initialRebalanceDelayMs: UInt32 = 3_000
 
@@ -102,6 +104,9 @@ extension UInt64 {
 }
 
 extension Int32 {
-    /// The next epoch or generation. Epochs are only compared for equality, so they may wrap.
+    /// The next epoch or generation. Epochs wrap, so they must not be compared with `<`.
     var nextEpoch: Int32 { self == .max ? 1 : self + 1 }
+
+    /// Whether a group passes this epoch on its way from `first` to `last`.
+    func isEpoch(from first: Int32, through last: Int32) -> Bool { (last &- self) & .max <= (last &- first) & .max }
 }

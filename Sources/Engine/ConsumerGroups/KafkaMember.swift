@@ -3,8 +3,9 @@
 // - A heartbeat names only what has changed, so the leader completes it from the member's state.
 // - A member may subscribe by a pattern. The leader matches it, and replicas see only the resulting names.
 // - A static member can't take the place of one that has not left.
-// - A member with the current epoch may commit any partition, and a member with the previous epoch may commit the
-//   partitions that it has kept.
+// - A member with the current epoch may commit any partition, and a member with an older epoch may commit the
+//   partitions that it has kept since.
+// - A member whose target stays gets the group's new epoch without a command.
 import Base
 
 /// What a coordinator keeps of such a member beyond the fields of Strata's own.

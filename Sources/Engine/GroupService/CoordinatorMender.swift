@@ -1,5 +1,5 @@
-// A coordinator refuses a store that has offsets without their group. A salvage may leave such a store, so it gets an
-// empty group for them. The members then join again.
+// A coordinator refuses a store that has offsets or members without their group, or members that don't fit together. A
+// salvage may leave such a store, so it gets an empty group for them. The members then join again.
 package import Storage
 
 /// Mends the salvaged store of a coordinator.

@@ -41,12 +41,12 @@ enum GroupStore {
         }
     }
 
-    /// Returns the records of groups that a salvaged store has lost, although it has their offsets.
+    /// Returns the records of groups that a salvaged store has lost in whole or in part.
     static func missingGroups(in store: any StorageEngine) throws(StorageError) -> WriteBatch {
         var records: [KeyValue] = []
         try read(store, from: GroupArchive.deadlineKeys.to, to: nil, into: &records)
         var time = ByteReader((try store.get(timeKey) ?? [])[...])
-        let groups = GroupChange.missingGroups(among: records.map(\.key), time: time.read(UInt64.self) ?? 0)
+        let groups = GroupChange.mending(records.map { ($0.key, $0.value) }, time: time.read(UInt64.self) ?? 0)
         return try batch(groups, time: nil)
     }
 

@@ -39,7 +39,8 @@ package enum FeatureLevel {
     /// New partitions that avoid nodes which are down (tag 20 of the controller's commands).
     package static let livePlacement: UInt32 = 10
 
-    /// Evicted groups that stay in their coordinator's store (tag 15 of the coordinators' commands).
+    /// Evicted groups that stay in their coordinator's store, a record for each member, and patterns that a group
+    /// resolves once (tags 15 and 16 of the coordinators' commands).
     package static let archivedGroups: UInt32 = 10
 
     /// The index of evicted producers in a partition's file and snapshot (versions 3 and 4).
