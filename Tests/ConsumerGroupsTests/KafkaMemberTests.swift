@@ -14,7 +14,7 @@ extension GroupBench {
     ) throws(GroupError) -> HeartbeatAnswer {
         let changes = KafkaHeartbeat(
             heartbeat(member, epoch: epoch, owned: owned, reads: reads, instance: instance),
-            rebalanceTimeoutMs: epoch == 0 ? 7_000 : nil, pattern: pattern)
+            rebalanceTimeoutMs: epoch == 0 ? 7_000 : nil, pattern: pattern, readable: .all)
         let whole = try coordinator.completing(changes) { (text) throws(GroupError) in
             try matches(of: text, in: topics.map(\.name))
         }

@@ -16,6 +16,8 @@ private final class InlineExecutor: BlockingExecutor {
 private final class NoTopics: TopicDirectory {
     var coordinators: [GroupID] { [] }
     var topicIDs: (known: Set<UInt64>, newest: UInt64) { ([], 0) }
+    var version: UInt64 { 0 }
+    func isInternal(_ topic: String) -> Bool { false }
     func createCoordinators(completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {}
     func catchUp(completion: @escaping @Sendable (Result<Void, RequestError>) -> Void) {}
     func leader(of group: GroupID) -> MemberAddress? { nil }

@@ -8,6 +8,7 @@ package final class TopicTable: Sendable {
     private struct Content {
         var topics: [String: TopicRecord] = [:]
         var names: [UInt64: String] = [:]
+        var version: UInt64 = 0
         var partitions: [GroupID: Partition] = [:]
         /// The local partitions, sorted by group.
         var sorted: [Partition] = []
@@ -55,6 +56,9 @@ package final class TopicTable: Sendable {
     /// The ids of all topics.
     package var ids: Set<UInt64> { content.withLock { Set($0.names.keys) } }
 
+    /// Counts the changes of the topics.
+    package var version: UInt64 { content.withLock { $0.version } }
+
     /// All topics, sorted by name.
     package var records: [TopicRecord] {
         content.withLock { $0.topics.values.sorted { $0.name < $1.name } }
@@ -91,6 +95,7 @@ package final class TopicTable: Sendable {
         content.withLock { content in
             content.topics[record.name] = record
             content.names[record.id] = record.name
+            content.version += 1
             guard content.counters[record.name] == nil, !record.isInternal else { return }
             let isCounted = content.countedTopics < Self.countedTopicsMax
             if isCounted { content.countedTopics += 1 }
@@ -101,6 +106,7 @@ package final class TopicTable: Sendable {
     func remove(_ record: TopicRecord) {
         content.withLock { content in
             content.names[record.id] = nil
+            content.version += 1
             guard content.topics[record.name]?.id == record.id else { return }
             content.topics[record.name] = nil
             let counters = content.counters.removeValue(forKey: record.name)

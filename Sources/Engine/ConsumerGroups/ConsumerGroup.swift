@@ -172,7 +172,8 @@ extension ConsumerGroup {
 
     /// The changes of the group's and its members' records that turn `old` into this group.
     func changes(since old: Self?) -> [GroupChange] {
-        let isSame = old.map { $0.emptySince == emptySince && consumer.differsOnlyInMembers(from: $0.consumer) } ?? false
+        let isSame =
+            old.map { $0.emptySince == emptySince && consumer.differsOnlyInMembers(from: $0.consumer) } ?? false
         let members = consumer.memberRecords(changedSince: old?.consumer ?? ConsumerMembership()).map {
             GroupChange(key: GroupKey.member(group: name, id: $0.id).bytes, value: $0.record)
         }

@@ -1,6 +1,12 @@
 // One member of a group with server-side assignment, and the step that brings it from what it owns towards its target.
 import Base
 
+/// What a member reads.
+struct Subscription: Hashable {
+    let topics: [String]
+    let pattern: SharedPattern?
+}
+
 /// A member as in KIP-848. It owns `assigned` and `revoking` together; nobody else may have those partitions.
 struct ConsumerMember: Hashable, Sendable {
     var id: String
@@ -9,7 +15,7 @@ struct ConsumerMember: Hashable, Sendable {
     var clientHost = ""
     var rebalanceTimeoutMs: UInt32 = 0
     var sessionTimeoutMs: UInt32 = 0
-    /// Sorted names.
+    /// Sorted names, without the matches of a shared pattern.
     private(set) var subscribed: [String] = []
     private(set) var assignor: Assignor?
     /// The group epoch that the member has reached.
@@ -48,10 +54,10 @@ struct ConsumerMember: Hashable, Sendable {
     /// don't, because they must commit with their exact epoch.
     private var followsGroup: Bool { kafka != nil && assignmentEpochs != nil }
 
-    func subscribes(to topic: String) -> Bool {
-        let place = subscribed.partitioningIndex { $0 >= topic }
-        return place < subscribed.count && subscribed[place] == topic
-    }
+    /// Whether the topic is among ``subscribed``.
+    func subscribes(to topic: String) -> Bool { subscribed.containsSorted(topic) }
+
+    var subscription: Subscription { Subscription(topics: subscribed, pattern: kafka?.sharedPattern) }
 
     /// Returns the member with the heartbeat's client details, time-outs, subscription and assignor.
     func adopting(_ heartbeat: GroupHeartbeat) throws(GroupError) -> Self {
@@ -91,7 +97,7 @@ struct ConsumerMember: Hashable, Sendable {
         }
     }
 
-    func wantsTheSame(as other: Self) -> Bool { subscribed == other.subscribed && assignor == other.assignor }
+    func wantsTheSame(as other: Self) -> Bool { subscription == other.subscription && assignor == other.assignor }
 
     /// The next step towards the target. Partitions outside of it are revoked first; only when the member has given
     /// them all up does it reach the group's epoch and get new ones, as far as nobody else owns them.
@@ -234,17 +240,18 @@ extension ConsumerMember {
     var record: [UInt8] {
         var writer = ByteWriter()
         write(to: &writer, after: nil)
-        writer.put(kafka, owned.elements.map { assignmentEpochs?[$0] ?? 0 })
+        writer.put(kafka, kafka?.readable, owned.elements.map { assignmentEpochs?[$0] ?? 0 })
         return writer.bytes
     }
 
     init?(record: [UInt8], groupEpoch: Int32) {
         var reader = ByteReader(record[...])
         self.init(from: &reader, after: nil)
-        guard let (kafka, epochs) = reader.take(KafkaMember?.self, [Int32].self), reader.isAtEnd,
-            epochs.count == owned.elements.count
+        guard let (kafka, readable, epochs) = reader.take(KafkaMember?.self, ReadableTopics?.self, [Int32].self),
+            reader.isAtEnd, epochs.count == owned.elements.count
         else { return nil }
         self.kafka = kafka
+        self.kafka?.readable = readable
         assignmentEpochs = Dictionary(uniqueKeysWithValues: zip(owned.elements, epochs))
         if epoch == Self.groupEpochMark { epoch = groupEpoch }
     }

@@ -8,6 +8,8 @@ struct ConsumerMembership: Hashable, Sendable {
     private(set) var members: [String: ConsumerMember] = [:]
     /// The subscribed topics that exist, by name.
     private(set) var topics: [String: TopicLayout] = [:]
+    /// Empty without ``hasMemberRecords``.
+    private(set) var patterns: SharedPatterns = SharedPatterns()
     /// Whether each member has a record of its own, so that a command writes only the members that it changes. The
     /// first heartbeat of feature level 10 sets this. It stays, because the next leader may learn of that level late.
     private(set) var hasMemberRecords: Bool = false
@@ -37,7 +39,7 @@ struct ConsumerMembership: Hashable, Sendable {
     // MARK: Heartbeats
 
     mutating func heartbeat(_ heartbeat: GroupHeartbeat, limits: GroupLimits) throws(GroupError) {
-        if !hasMemberRecords, limits.makesMemberRecords {
+        if !hasMemberRecords, limits.makesMemberRecords || heartbeat.sharesPatterns {
             hasMemberRecords = true
             for id in Array(members.keys) { members[id]?.keepAssignmentEpochs() }
         }
@@ -63,8 +65,13 @@ struct ConsumerMembership: Hashable, Sendable {
     func isKeepAlive(_ heartbeat: GroupHeartbeat, limits: GroupLimits) -> Bool {
         guard heartbeat.memberEpoch > 0, let member = try? verifiedMember(of: heartbeat),
             let updated = try? member.adopting(heartbeat), updated == member,
-            news(in: heartbeat.topics, limits: limits, isRead: member.subscribes).isEmpty
+            news(in: heartbeat, of: member, limits: limits).isEmpty
         else { return false }
+        if !heartbeat.matches.isEmpty {
+            var grown = patterns
+            grown.add(heartbeat.matches, freeBytes: limits.groupBytesMax - subscriptionBytes)
+            guard grown == patterns else { return false }
+        }
         return reconciled(member, reported: heartbeat.ownedPartitions, by: heartbeat) == member
     }
 
@@ -107,26 +114,36 @@ struct ConsumerMembership: Hashable, Sendable {
     ) throws(GroupError) {
         let isNewSubscription = old.map { !$0.wantsTheSame(as: member) } ?? true
         var member = member
-        if isNewSubscription || member.kafka != old?.kafka {
-            member.shareSubscription(with: members.values)
-            let bytes = members.values.reduce(member.subscriptionBytes - (old?.subscriptionBytes ?? 0)) {
-                $0 + $1.subscriptionBytes
-            }
-            guard bytes <= limits.groupBytesMax else {
-                throw .limitExceeded("bytes of all subscriptions of a group", max: limits.groupBytesMax)
-            }
+        let isResized = isNewSubscription || member.kafka != old?.kafka
+        if isResized { member.shareSubscription(with: members.values) }
+        replace(old, with: member)
+        let tooLarge = GroupError.limitExceeded("bytes of all subscriptions of a group", max: limits.groupBytesMax)
+        if isResized, subscriptionBytes > limits.groupBytesMax { throw tooLarge }
+
+        // Only the member that brings a pattern is refused for its matches. Later ones stay unassigned if they don't fit.
+        let pattern = member.subscription.pattern
+        let brought = pattern.flatMap { $0.text == old?.kafka?.pattern || patterns.has(text: $0.text) ? nil : $0 }
+        let before = patterns
+        if let pattern, !patterns.has(pattern) { patterns.insert(pattern) }
+        if !heartbeat.matches.isEmpty,
+            !patterns.add(heartbeat.matches, freeBytes: limits.groupBytesMax - subscriptionBytes), brought != nil
+        {
+            throw tooLarge
         }
-        let news = news(in: heartbeat.topics, limits: limits, isRead: member.subscribes)
+        let news = news(in: heartbeat, of: member, limits: limits)
         for layout in news { topics[layout.name] = layout }
-        for layout in heartbeat.topics where isNewSubscription && member.subscribes(to: layout.name) {
+        let required = patterns.topics(of: brought)
+        for layout in heartbeat.topics
+        where isNewSubscription && (member.subscribes(to: layout.name) || required.containsSorted(layout.name)) {
             let wanted = min(Int(layout.partitions), limits.partitionsPerTopicMax)
             guard let known = topics[layout.name], known.partitions >= wanted else {
                 throw .limitExceeded("partitions that a group reads", max: limits.partitionsPerGroupMax)
             }
         }
-        replace(old, with: member)
-        if isNewSubscription || !news.isEmpty { retarget() }
+        if isNewSubscription || !news.isEmpty || patterns != before { retarget() }
     }
+
+    private var subscriptionBytes: Int { members.values.reduce(patterns.byteCount) { $0 + $1.subscriptionBytes } }
 
     private func member(of heartbeat: GroupHeartbeat) throws(GroupError) -> ConsumerMember {
         if let instance = heartbeat.instanceID, let holder = memberByInstance[instance], holder != heartbeat.memberID {
@@ -151,6 +168,10 @@ struct ConsumerMembership: Hashable, Sendable {
 
     // MARK: Topics
 
+    private func news(in heartbeat: GroupHeartbeat, of member: ConsumerMember, limits: GroupLimits) -> [TopicLayout] {
+        news(in: heartbeat.topics, limits: limits) { member.subscribes(to: $0) || patterns.isMatched($0) }
+    }
+
     /// Returns the subscribed layouts that differ from the known ones, capped to the limits. A topic never shrinks, so
     /// the larger of two layouts with the same id is newer.
     private func news(
@@ -171,6 +192,13 @@ struct ConsumerMembership: Hashable, Sendable {
         }
     }
 
+    /// The sorted names that a subscription stands for.
+    func topics(of subscription: Subscription) -> [String] {
+        let matched = patterns.topics(of: subscription.pattern)
+        if subscription.topics.isEmpty { return matched }
+        return matched.isEmpty ? subscription.topics : Set(subscription.topics + matched).sorted()
+    }
+
     /// Applies created, grown and deleted topics. Returns whether the group is affected.
     mutating func topicsChanged(_ change: TopicsChange, limits: GroupLimits) -> Bool {
         var isChanged = false
@@ -180,7 +208,9 @@ struct ConsumerMembership: Hashable, Sendable {
             isChanged = true
         }
         let present = change.topics.filter { !change.deleted.contains($0.id) }
-        let news = news(in: present, limits: limits) { name in members.values.contains { $0.subscribes(to: name) } }
+        let news = news(in: present, limits: limits) { name in
+            patterns.isMatched(name) || members.values.contains { $0.subscribes(to: name) }
+        }
         for layout in news {
             topics[layout.name] = layout
             isChanged = true
@@ -251,6 +281,7 @@ struct ConsumerMembership: Hashable, Sendable {
         let oldEpoch = epoch
         epoch = oldEpoch.nextEpoch
         let sorted = members.values.sorted { ($0.lastingName, $0.id) < ($1.lastingName, $1.id) }
+        patterns.keep(Set(sorted.compactMap(\.subscription.pattern))) { [topics] in topics[$0] != nil }
         var layouts: [TopicLayout] = []
         for layout in topics.values.sorted(by: { ($0.id, $0.name) < ($1.id, $1.name) })
         where layouts.last?.id != layout.id { layouts.append(layout) }
@@ -273,18 +304,21 @@ struct ConsumerMembership: Hashable, Sendable {
     /// work grows with the distinct subscriptions, not with members times topics.
     private func subscribers(of layouts: [TopicLayout], among sorted: [ConsumerMember]) -> [[Int]] {
         let numbers = Dictionary(uniqueKeysWithValues: layouts.enumerated().map { ($1.name, $0) })
-        var cohortNumbers: [[String]: Int] = [:]
+        var cohortNumbers: [Subscription: Int] = [:]
         var cohorts: [[Int]] = []
         var cohortsByTopic = [[Int]](repeating: [], count: layouts.count)
         var cohort = 0
         for (place, member) in sorted.enumerated() {
-            if place == 0 || member.subscribed != sorted[place - 1].subscribed {
-                cohort = cohortNumbers[member.subscribed] ?? cohorts.count
+            let subscription = member.subscription
+            if place == 0 || subscription != sorted[place - 1].subscription {
+                cohort = cohortNumbers[subscription] ?? cohorts.count
             }
             if cohort == cohorts.count {
-                cohortNumbers[member.subscribed] = cohort
+                cohortNumbers[subscription] = cohort
                 cohorts.append([])
-                for topic in member.subscribed.compactMap({ numbers[$0] }) { cohortsByTopic[topic].append(cohort) }
+                for topic in topics(of: subscription).compactMap({ numbers[$0] }) {
+                    cohortsByTopic[topic].append(cohort)
+                }
             }
             cohorts[cohort].append(place)
         }
@@ -350,18 +384,23 @@ extension ConsumerMembership: GroupCoded {
 
 extension ConsumerMembership {
     /// Writes all but the members, for version 3 of a group's record.
-    func writeWithoutMembers(to writer: inout ByteWriter) { writer.put(epoch, topics.values.sorted { $0.name < $1.name }) }
+    func writeWithoutMembers(to writer: inout ByteWriter) {
+        writer.put(epoch, topics.values.sorted { $0.name < $1.name }, patterns)
+    }
 
     init?(withoutMembersFrom reader: inout ByteReader) {
-        guard let (epoch, topics) = reader.take(Int32.self, [TopicLayout].self) else { return nil }
+        guard let (epoch, topics, patterns) = reader.take(Int32.self, [TopicLayout].self, SharedPatterns.self) else {
+            return nil
+        }
         self.init(epoch: epoch)
         for layout in topics { self.topics[layout.name] = layout }
-        hasMemberRecords = true
+        (self.patterns, hasMemberRecords) = (patterns, true)
     }
 
     /// Whether both have member records, and differ at most in those.
     func differsOnlyInMembers(from other: Self) -> Bool {
         hasMemberRecords && other.hasMemberRecords && epoch == other.epoch && topics == other.topics
+            && patterns == other.patterns
     }
 
     /// Adds a member from its record. Returns false if the record is malformed, or does not fit the other members.

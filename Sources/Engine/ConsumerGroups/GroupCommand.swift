@@ -56,6 +56,11 @@ package struct GroupHeartbeat: Hashable, Sendable {
     package var topics: [TopicLayout] = []
     /// Nil for Strata's own clients.
     package var kafka: KafkaMember?
+    /// The topics that the group's patterns have come to match. Their layouts are among ``topics``.
+    var matches: [PatternMatch] = []
+
+    /// Whether the heartbeat needs feature level 10.
+    var sharesPatterns: Bool { kafka?.readable != nil || !matches.isEmpty }
 
     /// Creates a heartbeat. A nil time-out selects the default.
     package init(

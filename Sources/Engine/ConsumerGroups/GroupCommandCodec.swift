@@ -7,6 +7,9 @@ extension GroupCommand {
     package var encoded: [UInt8] {
         var writer = ByteWriter()
         switch self {
+        case .heartbeat(let value) where value.sharesPatterns:
+            writer.put(tag: 16, value)
+            writer.put(value.kafka, value.kafka?.readable, value.matches)
         case .heartbeat(let value):
             writer.put(tag: value.kafka == nil ? 1 : 13, value)
             if let member = value.kafka { writer.put(member) }
@@ -52,6 +55,7 @@ extension GroupCommand {
         case 9: ClassicSync(from: &reader).map { .classicSync($0) }
         case 10: ClassicLeave(from: &reader).map { .classicLeave($0) }
         case 13: kafkaHeartbeat(from: &reader).map { .heartbeat($0) }
+        case 16: heartbeatWithMatches(from: &reader).map { .heartbeat($0) }
         default: nil
         }
     }
@@ -59,6 +63,15 @@ extension GroupCommand {
     private static func kafkaHeartbeat(from reader: inout ByteReader) -> GroupHeartbeat? {
         guard var heartbeat = GroupHeartbeat(from: &reader), let member = KafkaMember(from: &reader) else { return nil }
         heartbeat.kafka = member
+        return heartbeat
+    }
+
+    private static func heartbeatWithMatches(from reader: inout ByteReader) -> GroupHeartbeat? {
+        guard var heartbeat = GroupHeartbeat(from: &reader),
+            let (member, readable, matches) = reader.take(KafkaMember?.self, ReadableTopics?.self, [PatternMatch].self)
+        else { return nil }
+        (heartbeat.kafka, heartbeat.matches) = (member, matches)
+        heartbeat.kafka?.readable = readable
         return heartbeat
     }
 }

@@ -178,7 +178,8 @@ extension GroupCoordinator {
     /// The command for Kafka's LeaveGroup. Administrators send it for members of either protocol.
     package func command(for leave: ClassicLeave) -> GroupCommand {
         guard let group = groups[leave.group], group.type == .consumer,
-            let member = leave.instanceID.map(group.consumer.member(withInstance:)) ?? group.consumer.members[leave.memberID]
+            let member = leave.instanceID.map(group.consumer.member(withInstance:))
+                ?? group.consumer.members[leave.memberID]
         else { return .classicLeave(leave) }
         return .heartbeat(
             GroupHeartbeat(
@@ -200,7 +201,9 @@ extension GroupCoordinator {
     /// Names of all topics that groups with server-side assignment subscribe to, sorted.
     package var subscribedTopics: [String] {
         groups.values.reduce(into: Set<String>()) { names, group in
-            for member in group.consumer.members.values { names.formUnion(member.subscribed) }
+            for member in group.consumer.members.values {
+                names.formUnion(group.consumer.topics(of: member.subscription))
+            }
         }.sorted()
     }
 
@@ -216,7 +219,7 @@ extension GroupCoordinator {
         }
     }
 
-    /// The topics that one member reads, for the layouts of its next heartbeat.
+    /// The topics that one member has named, for the layouts of its next heartbeat.
     package func subscribedTopics(group: String, member: String) -> [String] {
         groups[group]?.consumer.members[member]?.subscribed ?? []
     }
@@ -344,11 +347,14 @@ extension ConsumerGroup {
 
 extension ConsumerMembership {
     fileprivate var descriptions: [GroupMemberDescription] {
-        members.values.map {
-            GroupMemberDescription(
-                id: $0.id, instanceID: $0.instanceID, clientID: $0.clientID, clientHost: $0.clientHost, epoch: $0.epoch,
-                subscribedTopics: $0.subscribed, assignment: $0.owned.elements, target: $0.target.elements,
-                kafka: $0.kafka)
+        var resolved: [Subscription: [String]] = [:]
+        return members.values.map { member in
+            let names = resolved[member.subscription] ?? topics(of: member.subscription)
+            resolved[member.subscription] = names
+            return GroupMemberDescription(
+                id: member.id, instanceID: member.instanceID, clientID: member.clientID, clientHost: member.clientHost,
+                epoch: member.epoch, subscribedTopics: names, assignment: member.owned.elements,
+                target: member.target.elements, kafka: member.kafka)
         }
     }
 }

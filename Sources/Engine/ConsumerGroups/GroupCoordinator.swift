@@ -242,8 +242,10 @@ package struct GroupCoordinator: Sendable {
             described.protocolType == ConsumerProtocol.type
         else { return true }
         // Commands from before feature level 10 saw only the first topics of a classic member.
-        let seen = described.type == .classic && settings?.archivesGroups != true ? limits.subscribedTopicsMax : Int.max
-        let subscribed = Set(described.members.flatMap { $0.subscribedTopics.prefix(seen) })
+        let subscribed =
+            described.type == .classic && settings?.archivesGroups != true
+            ? Set(described.members.flatMap { $0.subscribedTopics.prefix(limits.subscribedTopicsMax) })
+            : described.subscribedTopics
         return partitions.contains { offsets[$0].map { subscribed.contains($0.value.topicName) } ?? false }
     }
 

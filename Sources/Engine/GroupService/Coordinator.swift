@@ -411,6 +411,14 @@ struct Leadership: Sendable {
         return held.filter { before?.contains($0.transaction) ?? true }
     }
 
+    /// Adds what is new about the patterns of its group to a completed heartbeat.
+    mutating func addMatches(
+        to heartbeat: inout GroupHeartbeat, in groups: GroupCoordinator, _ directory: any TopicDirectory
+    ) throws(GroupError) {
+        // A topic may have been deleted while the heartbeat that matched it was being committed.
+        if try patterns.addMatches(to: &heartbeat, in: groups, directory, now: now) { forgetTopics() }
+    }
+
     mutating func forgetTopics() { knownTopics = nil }
 }
 

@@ -266,15 +266,13 @@ package final class ReplicatedGroups: ConsumerGroupService {
     }
 
     /// Handles a heartbeat of Kafka's consumer protocol, with an epoch of 0 or more.
-    /// - Parameter mayRead: whether the member's pattern may match a topic. Any thread calls it.
     package func heartbeat(
-        _ changes: KafkaHeartbeat, mayRead: @escaping @Sendable (String) -> Bool,
-        completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void
+        _ changes: KafkaHeartbeat, completion: @escaping @Sendable (Result<HeartbeatAnswer, RequestError>) -> Void
     ) {
         heartbeat(changes.heartbeat, completion) { [directory] groups, leadership in
             Result { () throws(GroupError) in
                 try groups.completing(changes) { (pattern) throws(GroupError) in
-                    try leadership.patterns.topics(matching: pattern, in: directory).filter(mayRead)
+                    try leadership.patterns.topics(matching: pattern, in: directory)
                 }
             }.mapError { RequestError($0) }
         }
@@ -298,6 +296,11 @@ package final class ReplicatedGroups: ConsumerGroupService {
             heartbeat.time = leadership.time
             let topics = heartbeat.subscribedTopics ?? groups.subscribedTopics(group: name.group, member: name.member)
             heartbeat.topics = topics.compactMap { directory.layout(of: $0) }
+            if let refusal = RequestError.refusal({ () throws(GroupError) in
+                try leadership.addMatches(to: &heartbeat, in: groups, directory)
+            }) {
+                return .failure(refusal)
+            }
             if heartbeat.memberEpoch == 0 || groups.sessionTimeoutMs(of: name) != nil {
                 let most = groups.limits.sessionTimeoutMs.upperBound
                 leadership.noteContact(name, sessionTimeoutMs: min(heartbeat.sessionTimeoutMs, most))

@@ -29,6 +29,12 @@ package protocol TopicDirectory: AnyObject, Sendable {
     /// The ids of all topics, and the highest id that this node can know. A higher id belongs to a newer topic.
     var topicIDs: (known: Set<UInt64>, newest: UInt64) { get }
 
+    /// A number that changes whenever a topic is created, changed or deleted.
+    var version: UInt64 { get }
+
+    /// Whether this is the topic of the coordinators, which no pattern matches.
+    func isInternal(_ topic: String) -> Bool
+
     /// The offsets of a partition that can be read; nil when this node does not know them.
     func offsets(of partition: TopicPartition) -> Range<UInt64>?
 }

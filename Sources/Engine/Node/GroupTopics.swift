@@ -81,6 +81,10 @@ final class GroupTopics: TopicDirectory {
         return (topics.ids, newest)
     }
 
+    var version: UInt64 { topics.version }
+
+    func isInternal(_ topic: String) -> Bool { topic == TopicRecord.consumerGroups }
+
     func offsets(of partition: TopicPartition) -> Range<UInt64>? {
         replica(of: partition).flatMap { $0.offsets(given: statuses.status(of: $0.group)) }
     }

@@ -122,8 +122,9 @@ final class SimulatedConsumer: Sendable {
         var unnamed = heartbeat
         let pattern = unnamed.subscribedTopics.take()?.first.map { "^\($0)|absent-.*" }
         let changes = KafkaHeartbeat(
-            unnamed, rebalanceTimeoutMs: pattern == nil ? nil : heartbeat.rebalanceTimeoutMs, pattern: pattern)
-        groups.heartbeat(changes, mayRead: { _ in true }, completion: completion)
+            unnamed, rebalanceTimeoutMs: pattern == nil ? nil : heartbeat.rebalanceTimeoutMs, pattern: pattern,
+            readable: .all)
+        groups.heartbeat(changes, completion: completion)
     }
 
     private func finish(

@@ -1,7 +1,6 @@
 // ConsumerGroupHeartbeat and ConsumerGroupDescribe (KIP-848): groups whose coordinator assigns the partitions, step by
 // step. Every answer has the member's whole assignment, so an answer that is lost needs no repair.
 import AccessControl
-import Broker
 import Cluster
 import ConsumerGroups
 import FrontEndKit
@@ -33,11 +32,9 @@ enum ConsumerGroupHandlers {
             result = .failure(refusal)
         } else {
             result = await calls.change(.heartbeat(group: group, topics: [])) { engine, completion in
-                let grants = context.caller.grants
-                engine.groups.heartbeat(
-                    KafkaHeartbeat(request, memberID: memberID, context),
-                    mayRead: { $0 != TopicRecord.consumerGroups && grants.allows(.read, .topic($0)) }
-                ) { completion($0.map { $0 }) }
+                engine.groups.heartbeat(KafkaHeartbeat(request, memberID: memberID, context)) {
+                    completion($0.map { $0 })
+                }
             }
         }
         guard case .success(let answer) = result else {
@@ -164,7 +161,24 @@ extension KafkaHeartbeat {
                 sessionTimeoutMs: settings.consumerSessionMs, subscribedTopics: request.subscribedTopics,
                 assignor: request.assignor.unlessEmpty, ownedPartitions: owned),
             rebalanceTimeoutMs: UInt32(exactly: request.rebalanceTimeoutMs), rack: request.rackID.unlessEmpty,
-            pattern: request.subscribedPattern)
+            pattern: request.subscribedPattern, readable: ReadableTopics(context.caller.grants))
+    }
+}
+
+extension ReadableTopics {
+    init(_ grants: Grants) {
+        guard !grants.isAdministrator else {
+            self = .all
+            return
+        }
+        var (names, prefixes): ([String], [String]) = ([], [])
+        for permission in grants.permissions where permission.action == .read && permission.kind == .topic {
+            // The names of topics are ASCII, so other bytes allow nothing.
+            guard permission.pattern.allSatisfy({ $0 < 0x80 }) else { continue }
+            let text = String(decoding: permission.pattern, as: UTF8.self)
+            if permission.isPrefix { prefixes.append(text) } else { names.append(text) }
+        }
+        self.init(names: names, prefixes: prefixes)
     }
 }
 
