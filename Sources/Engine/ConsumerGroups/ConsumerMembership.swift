@@ -120,7 +120,7 @@ struct ConsumerMembership: Hashable, Sendable {
         let tooLarge = GroupError.limitExceeded("bytes of all subscriptions of a group", max: limits.groupBytesMax)
         if isResized, subscriptionBytes > limits.groupBytesMax { throw tooLarge }
 
-        // Only the member that brings a pattern is refused for its matches. Later ones stay unassigned if they don't fit.
+        // Only the member that brings a pattern is refused for its matches. Later matches wait until they fit.
         let pattern = member.subscription.pattern
         let brought = pattern.flatMap { $0.text == old?.kafka?.pattern || patterns.has(text: $0.text) ? nil : $0 }
         let before = patterns

@@ -166,7 +166,7 @@ extension KafkaHeartbeat {
 }
 
 extension ReadableTopics {
-    init(_ grants: Grants) {
+    fileprivate init(_ grants: Grants) {
         guard !grants.isAdministrator else {
             self = .all
             return
