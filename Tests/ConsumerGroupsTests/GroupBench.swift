@@ -8,6 +8,8 @@ import Testing
 struct GroupBench {
     private(set) var coordinator: GroupCoordinator
     private(set) var store: [[UInt8]: [UInt8]] = [:]
+    /// The changes of the last command.
+    private(set) var written: [GroupChange] = []
     var time: UInt64 = 1_000_000
     var topics = [
         TopicLayout(name: "a", id: 10, partitions: 6), TopicLayout(name: "b", id: 11, partitions: 6),
@@ -21,6 +23,13 @@ struct GroupBench {
 
     init(limits: GroupLimits = GroupBench.limits) { coordinator = GroupCoordinator(limits: limits) }
 
+    /// Judges the next commands as those of a leader at this feature level.
+    mutating func lead(atLevel level: Int) {
+        var settings = CoordinatorSettings()
+        (settings.archivesIDs, settings.archivesGroups) = (true, level >= 10)
+        coordinator.adopt(settings)
+    }
+
     @discardableResult
     mutating func apply(_ command: GroupCommand) throws(GroupError) -> GroupResult {
         let before = coordinator.groups
@@ -28,6 +37,7 @@ struct GroupBench {
         let changes = coordinator.drainChanges()
         if case .failure = result { #expect(changes.isEmpty && coordinator.groups == before, "\(command)") }
         for change in changes { store[change.key] = change.value }
+        written = changes
         return try result.get()
     }
 
@@ -37,6 +47,13 @@ struct GroupBench {
         let loaded = try GroupCoordinator(limits: coordinator.limits, records: records)
         try #require(loaded.groups == coordinator.groups)
         coordinator = loaded
+    }
+
+    /// The groups that the store holds.
+    var storedGroups: [String: ConsumerGroup] {
+        get throws {
+            try GroupCoordinator(limits: coordinator.limits, records: store.map { ($0.key, $0.value) }).groups
+        }
     }
 
     func heartbeat(

@@ -6,18 +6,33 @@ import Testing
 @testable import ConsumerGroups
 
 extension GroupBench {
-    /// Completes a heartbeat as the leader does, and sends it through its bytes.
-    @discardableResult
-    fileprivate mutating func sendAsKafka(
+    /// Completes a heartbeat as the leader does.
+    func kafkaHeartbeat(
         _ member: String, epoch: Int32 = 0, owned: [TopicPartition]? = nil, reads: [String]? = nil,
-        pattern: String? = nil, instance: String? = nil
-    ) throws(GroupError) -> HeartbeatAnswer {
+        pattern: String? = nil, instance: String? = nil, readable: ReadableTopics = .all
+    ) throws(GroupError) -> GroupHeartbeat {
         let changes = KafkaHeartbeat(
             heartbeat(member, epoch: epoch, owned: owned, reads: reads, instance: instance),
-            rebalanceTimeoutMs: epoch == 0 ? 7_000 : nil, pattern: pattern, readable: .all)
-        let whole = try coordinator.completing(changes) { (text) throws(GroupError) in
+            rebalanceTimeoutMs: epoch == 0 ? 7_000 : nil, pattern: pattern, readable: readable)
+        var whole = try coordinator.completing(changes) { (text) throws(GroupError) in
             try matches(of: text, in: topics.map(\.name))
         }
+        let named = whole.subscribedTopics ?? []
+        whole.topics = topics.filter { named.contains($0.name) }
+        return try coordinator.addingMatches(to: whole) { (text, _) throws(GroupError) in
+            let names = Set(try matches(of: text, in: topics.map(\.name)))
+            return topics.filter { names.contains($0.name) }
+        }
+    }
+
+    /// Completes a heartbeat, and sends it through its bytes.
+    @discardableResult
+    mutating func sendAsKafka(
+        _ member: String, epoch: Int32 = 0, owned: [TopicPartition]? = nil, reads: [String]? = nil,
+        pattern: String? = nil, instance: String? = nil, readable: ReadableTopics = .all
+    ) throws(GroupError) -> HeartbeatAnswer {
+        let whole = try kafkaHeartbeat(
+            member, epoch: epoch, owned: owned, reads: reads, pattern: pattern, instance: instance, readable: readable)
         #expect(GroupCommand(GroupCommand.heartbeat(whole).encoded[...]) == .heartbeat(whole))
         return try send(whole)
     }

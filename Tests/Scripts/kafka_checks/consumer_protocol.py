@@ -21,7 +21,7 @@ CLIENT: Confluent = Confluent()
 TOPIC_DENIED, GROUP_DENIED = 29, 30
 RULES: list[Callable[[Part, Wire, str], None]] = [
     member_epochs.handover, member_epochs.commits, member_epochs.instances, member_epochs.assignors,
-    member_epochs.patterns, member_epochs.no_mixing]
+    member_epochs.patterns, member_epochs.removals, member_epochs.no_mixing]
 
 
 class ConsumerGroup(Group):

@@ -142,6 +142,22 @@ def instances(part: Part, wire: Wire, name: str) -> None:
     settle(PARTITIONS, stays)
 
 
+def removals(part: Part, wire: Wire, name: str) -> None:
+    """An administrator removes members by LeaveGroup."""
+    def remove(member: str, instance: str | None) -> Any:
+        return wire.settle(but(messages.leave(name, member),
+                               members=[{"member_id": member, "group_instance_id": instance}]))
+
+    stays, plain = Member(wire, name, name), Member(wire, name, name)
+    crashed, closed = (Member(wire, name, name, instance_id=each) for each in ("crashed", "closed"))
+    settle(PARTITIONS, stays, plain, crashed, closed)
+    closed.leave(RETURNS)
+    expect(part, "an unknown instance is not removed", remove("", "absent"), UNKNOWN_MEMBER)
+    for member, instance in ((plain.id, None), ("", "crashed"), ("", "closed")):
+        expect(part, f"the member with the instance id {instance} is removed", remove(member, instance))
+    settle(PARTITIONS, stays, Member(wire, name, name, instance_id="crashed"))
+
+
 def assignors(part: Part, wire: Wire, name: str) -> None:
     for topic in (topics := [f"{name}-left", f"{name}-right"]):
         wire.must(messages.create_topic(topic, 3))
