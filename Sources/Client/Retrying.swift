@@ -38,8 +38,8 @@ extension StrataClient {
     /// The deadline of a request that begins now.
     var newDeadline: ClientClock.Instant { clock.now + options.requestTimeout }
 
-    /// The extra time of a request that makes partitions. The server answers when they have leaders, and each needs files
-    /// and an election.
+    /// The extra time of a request that makes partitions. The server answers when they have leaders, and each needs
+    /// files and an election.
     static func openingTime(of partitions: UInt32) -> Duration { .milliseconds(20) * (max(partitions, 100) - 100) }
 
     /// The time limit of an attempt that begins now, which must end by the request's deadline.
@@ -59,7 +59,8 @@ extension StrataClient {
     @_semantics("optimize.sil.specialize.generic.never")  // Saves compile time; see decision 29.
     func retrying<Value: Sendable>(
         first: String?, until deadline: ClientClock.Instant, isRepeatable: Bool = true, effect: RequestEffect = .none,
-        extraTime: Duration = .zero, _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Value>
+        extraTime: Duration = .zero,
+        _ attempt: @escaping @Sendable (_ address: String, _ options: CallOptions) async -> Attempt<Value>
     ) async throws(ClientError) -> Value {
         var address = first ?? servers.next()
         var refusing: Set<String> = []

@@ -183,8 +183,8 @@ package struct PartitionDescription: Hashable, Sendable {
     package var isLeaderLost = false
     /// Whether the partition is new, and about to get its first leader.
     package var isOpening: Bool = false
-    /// The in-sync replicas: the leader, and those that it has last reported as keeping up, unless this node can't reach
-    /// them. A replica that is moving away may be among them.
+    /// The in-sync replicas: the leader, and those that it has last reported as keeping up, unless this node can't
+    /// reach them. A replica that is moving away may be among them.
     package var inSync: [String] = []
     /// The move that is under way: the nodes that get a replica, and the nodes that give theirs up. Nil without a move.
     package var move: Move?

@@ -15,8 +15,8 @@ extension ReplicatedBroker {
     /// Completes once this node has every topic that was created before the call, with a closure that describes the
     /// named ones. Call that on another thread, because thousands of partitions take milliseconds.
     ///
-    /// Unlike ``describe(topics:waitMilliseconds:completion:)``, it wakes no partition. So it may name a leader that has
-    /// just been deposed, and the offsets prove nothing.
+    /// Unlike ``describe(topics:waitMilliseconds:completion:)``, it wakes no partition. So it may name a leader that
+    /// has just been deposed, and the offsets prove nothing.
     package func routes(
         to names: [String],
         completion: @escaping @Sendable (Result<@Sendable () -> ClusterDescription, RequestError>) -> Void

@@ -1,6 +1,6 @@
-// The new replicas that wait for their files. They are opened a few at a time, and the topic with the fewest goes first,
-// so that a small topic never waits for a large one. Within a topic all nodes open them in the same order, which lets
-// the elections follow closely.
+// The new replicas that wait for their files. They are opened a few at a time, and the topic with the fewest goes
+// first, so that a small topic never waits for a large one. Within a topic all nodes open them in the same order, which
+// lets the elections follow closely.
 import Cluster
 
 struct OpeningQueue {

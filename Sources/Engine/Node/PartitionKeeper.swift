@@ -162,7 +162,9 @@ final class PartitionKeeper: Sendable {
     private func settle(_ groups: [GroupID], on host: ClusterHost) {
         step(groups, mayCreate: false, on: host)
         while true {
-            let next = state.withLock { $0.batch.isEmpty ? $0.deferred.drain(atMost: GroupOpener.partitionsPerNote) : [] }
+            let next = state.withLock {
+                $0.batch.isEmpty ? $0.deferred.drain(atMost: GroupOpener.partitionsPerNote) : []
+            }
             guard !next.isEmpty else { return }
             step(next, mayCreate: true, on: host)
         }

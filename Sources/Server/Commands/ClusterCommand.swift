@@ -64,7 +64,9 @@ package struct ClusterCommand: AsyncParsableCommand {
                 ])
             }
             StandardOutput.write(table)
-            for message in [minority, cluster.levelMessage, cluster.spaceMessage, cluster.moveMessage].compactMap(\.self) {
+            for message in [minority, cluster.levelMessage, cluster.spaceMessage, cluster.moveMessage].compactMap(
+                \.self)
+            {
                 StandardOutput.write(message)
             }
             for outage in cluster.unavailableGroups ?? [] {

@@ -32,7 +32,8 @@ extension Group {
     ///   - isWhole: tells whether this replica's files were checked since it leads and the move began.
     /// - Returns: the change that was proposed, if any.
     func reconcile(
-        orElse all: GroupTarget, mayRemove: Bool, mayAdd: (NodeID) -> Bool, isGone: (NodeID) -> Bool, isAlive: (NodeID) -> Bool,
+        orElse all: GroupTarget, mayRemove: Bool, mayAdd: (NodeID) -> Bool, isGone: (NodeID) -> Bool,
+        isAlive: (NodeID) -> Bool,
         isFit: (NodeID) -> Bool, isWhole: () -> Bool
     ) -> ConfigurationChange? {
         guard core.role == .leader, !isTransferring, !isChangingMembers else { return nil }

@@ -103,7 +103,8 @@ final class GroupMembers {
     /// majority.
     static func nextStep(
         from current: Configuration, to target: GroupTarget, leader: NodeID, mayRemove: Bool,
-        mayAdd: (NodeID) -> Bool = { _ in true }, isGone: (NodeID) -> Bool = { _ in true }, isAlive: (NodeID) -> Bool = { _ in true },
+        mayAdd: (NodeID) -> Bool = { _ in true }, isGone: (NodeID) -> Bool = { _ in true },
+        isAlive: (NodeID) -> Bool = { _ in true },
         isCaughtUp: (NodeID) -> Bool
     ) -> MembershipStep {
         if current.isJoint { return .nothing }

@@ -34,7 +34,7 @@ final class MembershipReconciler: HostPart {
     static let fillingMax: Int = 4
     /// The most partitions whose changes of members a leader has in flight. Each costs several syncs on each replica.
     static let changesMax: Int = 16
-    /// Nanoseconds after which a change no longer counts as in flight, so that a group that can't commit delays no other.
+    /// Nanoseconds after which a change no longer counts as in flight, as its group may be unable to commit.
     static let changeTime: UInt64 = 1_000_000_000
     /// How long a group stays at its target before old replicas are deleted, so that all members learn of the change.
     static let settledTime: UInt64 = 1_000_000_000
@@ -92,7 +92,7 @@ final class MembershipReconciler: HostPart {
         return desired.departs(now: now, isGone: isGone, isNeeded: isNeeded)
     }
 
-    /// Takes the next step in each group led here. Only a few partitions change at a time, to leave the disk to clients.
+    /// Takes the next step in each group led here. Only a few partitions change at a time, which spares the disk.
     /// - Returns: true if all groups led here have their desired members and none needs another leader.
     private func reconcileGroups(mayYield: Bool) -> Bool {
         let (declared, all) = (desired.declared, desired.target)

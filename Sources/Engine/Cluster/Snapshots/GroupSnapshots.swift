@@ -99,7 +99,7 @@ final class GroupSnapshots {
         carryOut(effects, in: group)
     }
 
-    /// Lets the sender take a step within the node's ``CopyPace``, unless a voter receives the snapshot or waits behind it.
+    /// Lets the sender take a step within the node's ``CopyPace``, unless a voter needs a snapshot.
     private func atPace(in group: Group, _ step: () -> Void) {
         guard let peer = sender.peer, group.id != .controller,
             !(sender.waiting + [peer]).contains(where: group.core.configuration.allVoters.contains)

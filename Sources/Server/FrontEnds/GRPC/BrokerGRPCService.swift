@@ -47,7 +47,9 @@ package struct BrokerGRPCService: RegistrableRPCService {
             result = await broker.call(.write) {
                 $0.createTopic(topic, ifNotExists: request.ifNotExists, completion: $1)
             }
-            if case .success = result { await broker.awaitLeaders(of: [topic.name], for: ServiceCall.creationWait) { $0 } }
+            if case .success = result {
+                await broker.awaitLeaders(of: [topic.name], for: ServiceCall.creationWait) { $0 }
+            }
         case .failure(let error): result = .failure(error)
         }
         return .with { response in
