@@ -38,6 +38,8 @@ private struct RandomCluster {
     private mutating func make() -> ControllerCommand {
         if index == 100 { return .featureLevel(FeatureLevel.accessControl) }
         if index == 150 { return .featureLevel(FeatureLevel.assignments) }
+        if index == 170 { return .featureLevel(FeatureLevel.chosenPlacement) }
+        if index == 180 { return .topics(.throttle(bytesPerSecond: UInt64(number(0...2)))) }
         if index > 100, let change = AccessControlTests.changes.dropFirst(Int(index - 101) / 10).first, index % 10 == 1
         {
             return .access(change)

@@ -44,6 +44,52 @@ import Testing
         func holders(_ name: String) -> [[NodeID]] { state.record(named: name)?.partitions.map(\.replicas) ?? [] }
     }
 
+    @Test func aChosenPlacementOutlastsChangesOfMembersUntilABalance() throws {
+        var fed = Fed(["a", "b", "c"])
+        let (a, b, c) = (Self.founder("a").id, Self.founder("b").id, Self.founder("c").id)
+        let given = Array(repeating: [a, b], count: 6)
+        #expect(fed.error(.topics(.createAssigned(name: "given", replicas: given, settings: TopicSettings()))) == nil)
+        #expect(fed.create("mixed", 8) == nil)
+        let mixed = try #require(fed.state.record(named: "mixed"))
+        let kept = mixed.partitions[2].replicas
+        #expect(fed.error(.topics(.place(id: mixed.id, partition: 0, replicas: [c]))) == nil)
+        #expect(fed.error(.topics(.reassign(id: mixed.id, replicas: [1: [b, c, a], 2: kept]))) == nil)
+        let d = Self.late("d")
+        fed.apply(.membership(.add(d, .voter)))
+        #expect(fed.holders("given") == given && Array(fed.holders("mixed")[..<3]) == [[c], [b, c, a], kept])
+        #expect(fed.holders("mixed")[3...].allSatisfy { $0.contains(d.id) })
+        // Only the replicas of a node that leaves are replaced, also if that must wait for the next voter.
+        for name in ["d", "b"] { fed.apply(.membership(.remove(name: name))) }
+        #expect(fed.holders("given").allSatisfy { $0 == [a, c] } && fed.holders("mixed")[1] == [c, a])
+        let e = Self.late("e")
+        fed.apply(.membership(.add(e, .voter)))
+        #expect(fed.holders("given").allSatisfy { $0 == [a, c] } && fed.holders("mixed")[1] == [c, a, e.id])
+        fed.apply(.topics(.balance))
+        #expect(fed.holders("given").count { $0.contains(e.id) } == 4)
+        #expect(fed.state.records.flatMap(\.partitions).allSatisfy { $0.chosenCount == 0 })
+    }
+
+    /// Members of the last release compute the same state.
+    @Test func belowItsLevelAChoiceIsNotKept() {
+        var fed = Fed(["a", "b"], level: FeatureLevel.oldest)
+        let given = Array(repeating: [Self.founder("a").id], count: 3)
+        #expect(fed.error(.topics(.createAssigned(name: "given", replicas: given, settings: TopicSettings()))) == nil)
+        fed.apply(.membership(.add(Self.late("c"), .voter)))
+        #expect(Set(fed.holders("given")).count == 3)
+    }
+
+    @Test(arguments: 1...5) func newPartitionsUseNodesThatAreDownLast(factor: Int) {
+        var fed = Fed(["a", "b", "c", "d", "e"])
+        let down = ["b", "d"].map { Self.founder($0).id }
+        let command = ControllerCommand.topics(
+            .avoiding(
+                down, .create(name: "t", partitions: 9, replicationFactor: UInt32(factor), settings: TopicSettings())))
+        #expect(ControllerCommand(command.encoded[...]) == command && fed.error(command) == nil)
+        #expect(fed.holders("t").count == 9)
+        #expect(
+            fed.holders("t").allSatisfy { $0.count == factor && $0.count(where: down.contains) == max(factor - 3, 0) })
+    }
+
     @Test func aTopicThatIsMadeAnewIsAnotherOne() throws {
         var fed = Fed(["a", "b", "c"])
         #expect(fed.create("events", 3) == nil)

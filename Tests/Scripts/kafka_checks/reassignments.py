@@ -1,5 +1,6 @@
 """Given replicas and reassignments, on four nodes. A move to a node that is down stays in progress."""
 import contextlib
+import re
 from typing import Any
 
 import confluent_kafka.admin as confluent
@@ -27,6 +28,7 @@ def reassignments(part: Part) -> None:
             with Wire(node) as wire:
                 wait(f"{node.name} to hear the others", lambda: len(wire.must(messages.metadata([])).brokers) == 4)
         part.side_by_side([(case, stage) for case in (given_replicas, refusals, factors)])
+        part.step(throttles, stage)
         faults.run(part, stage, stage.settings, under_load)
 
 
@@ -125,6 +127,32 @@ def factors(part: Part, stage: Stage) -> None:
             has_records(part, stage.cluster.nodes[2], "factor", len(PAIRS))
             found = [each.pair for each in stage.stored("factor")]
             part.check(f"a factor of {len(wanted)} keeps the records", found == PAIRS, found)
+
+
+def throttles(part: Part, stage: Stage) -> None:
+    """As `kafka-reassign-partitions --throttle` sets the rate, and as its `--verify` clears it."""
+    client, kinds = confluent.AdminClient(stage.settings.confluent), confluent.AlterConfigOpType
+
+    def change(kind: Any, value: str | None) -> None:
+        only(client.incremental_alter_configs([confluent.ConfigResource("broker", "1", incremental_configs=[
+            confluent.ConfigEntry(f"{side}.replication.throttled.rate", value, incremental_operation=kind)
+            for side in ("leader", "follower")])]))
+
+    def described() -> str:
+        found = only(client.describe_configs([confluent.ConfigResource("broker", "2")]))
+        return str(found["leader.replication.throttled.rate"].value)
+
+    stage.persist(create("slow", [1]))
+    write(Confluent(), stage.settings, "slow", [("key", "v" * 100_000)] * 30)
+    change(kinds.SET, "1024")
+    part.eventually("another broker describes the throttle", lambda: described() == "1024")
+    stage.persist(messages.reassign("slow", [2]))
+    part.eventually("cluster status shows the move", lambda: re.search(
+        r"0 of 1 done, \d+ KiB to copy at 1 KiB/s for each node; about \d+ min left",
+        stage.command("cluster", "status")))
+    change(kinds.DELETE, None)
+    completes(part, stage, "slow", [2])
+    part.check("the rate is the default again", "64 MiB/s" in (found := stage.command("cluster", "throttle")), found)
 
 
 def under_load(part: Part, stage: Stage, flows: list[faults.Flow]) -> None:
