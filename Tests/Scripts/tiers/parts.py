@@ -38,6 +38,8 @@ def parts(programs: str) -> dict[str, list[Job]]:
         # It compares the times of arrivals with their plan.
         "traffic": [Job("check-traffic", Lane.ALONE, f"Tests/Scripts/check-traffic {folder}/LoadGen", minutes_max=60)],
         "kafka": checks("kafka"),
+        # It compares rates and the times of writes with bounds.
+        "resizing": [check("resizing", programs, "--benchmark", lane=Lane.ALONE)],
         "applications": checks("applications", places=2),
         "transactions": checks("exactly-once"),
         "redis": checks("redis"),
