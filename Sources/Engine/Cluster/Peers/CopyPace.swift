@@ -61,10 +61,10 @@ final class CopyPace {
         receivers[peer, default: Receiver()].wishedUntil = now + Self.wishTime
     }
 
-    /// The bytes that may be sent to a peer now. If they are positive, one chunk or grant may exceed them.
-    func allowance(for peer: NodeID, now: UInt64) -> Int {
+    /// Whether a peer may get a grant now, which may exceed the credit.
+    private func admits(_ peer: NodeID, now: UInt64) -> Bool {
         noteWish(for: peer, now: now)
-        return Int(min(credit, receivers[peer]?.credit ?? 0, Double(Int32.max)).rounded(.up))
+        return min(credit, receivers[peer]?.credit ?? 0) > 0
     }
 
     /// - Parameter bytes: negative for what was granted and not used.
@@ -73,7 +73,7 @@ final class CopyPace {
         receivers[peer, default: Receiver()].credit -= Double(bytes)
     }
 
-    // MARK: logs
+    // MARK: grants
 
     func enqueue(_ group: Group, for peer: NodeID) { waiting.append((group, peer)) }
 
@@ -83,7 +83,7 @@ final class CopyPace {
     func serve(now: UInt64) {
         guard !waiting.isEmpty else { return }
         let bytes = min(max(Int(bytesPerSecond / 16), SendWindows.bytesMin), SendWindows.quotaBytesMax)
-        while let place = waiting.firstIndex(where: { allowance(for: $0.peer, now: now) > 0 }) {
+        while let place = waiting.firstIndex(where: { admits($0.peer, now: now) }) {
             let (group, peer) = waiting.remove(at: place)
             spend(group.followers.grant(bytes, for: peer, in: group), on: peer)
         }

@@ -25,8 +25,6 @@ final class FollowerLinks {
         var isStalled: Bool = false
         /// The time until which reads pause after a failure.
         var pausedUntil: UInt64?
-        /// Whether the follower is to become a voter, in a group whose copies are paced.
-        var isNewcomer: Bool = false
         var hasCaughtUp: Bool = false
         /// Whether the follower gets entries only for its credit: grants, and the bytes that were appended meanwhile.
         var isPaced: Bool = false
@@ -88,13 +86,8 @@ final class FollowerLinks {
     private func relink(_ core: inout RaftCore, of group: Group) {
         let peers = (0..<core.followerCount).map { core.flow(toFollower: $0).member }
         for link in links where !peers.contains(link.peer) { release(link, of: group) }
-        // A joining node needs the controller before it can do anything else, and that group is small.
-        let newcomers = group.id == .controller ? [] : group.target(orElse: context.desired.target).voters
         links = peers.map { peer in
-            links.first { $0.peer == peer }
-                ?? Link(
-                    peer: peer, window: context.windows.window(to: peer, for: group.id),
-                    isNewcomer: newcomers.contains(peer))
+            links.first { $0.peer == peer } ?? Link(peer: peer, window: context.windows.window(to: peer, for: group.id))
         }
     }
 
@@ -132,16 +125,31 @@ final class FollowerLinks {
         var link = links[place]
         if link.isPaced { link.creditBytes -= sentBytes }
         link.hasCaughtUp = flow.match > 0 && (link.hasCaughtUp || isAllSent)
-        let isPaced = link.isNewcomer && !flow.isVoter && !link.hasCaughtUp
+        // A joining node needs the controller before it can do anything else, and that group is small.
+        let isPaced = !flow.isVoter && !link.hasCaughtUp && group.id != .controller
         if link.isPaced, !isPaced {
             leavePace(link, of: group)
             (link.creditBytes, link.awaitsGrant) = (0, false)
-        } else if isPaced, flow.awaitsEntries, link.creditBytes <= 0, !link.awaitsGrant {
-            link.awaitsGrant = true
-            context.copyPace.enqueue(group, for: link.peer)
         }
         link.isPaced = isPaced
         links[place] = link
+        if isPaced, flow.awaitsEntries { askForGrant(place, of: group) }
+    }
+
+    private func askForGrant(_ place: Int, of group: Group) {
+        guard links[place].creditBytes <= 0, !links[place].awaitsGrant else { return }
+        links[place].awaitsGrant = true
+        context.copyPace.enqueue(group, for: links[place].peer)
+    }
+
+    /// The bytes that a snapshot may send to a follower now; `Int.max` unless that one is paced.
+    func credit(of peer: NodeID?) -> Int { links.first { $0.peer == peer && $0.isPaced }?.creditBytes ?? .max }
+
+    /// Takes back what a snapshot has left of ``credit(of:)``.
+    func keep(credit: Int, of peer: NodeID?, in group: Group) {
+        guard let place = links.firstIndex(where: { $0.peer == peer && $0.isPaced }) else { return }
+        links[place].creditBytes = credit
+        askForGrant(place, of: group)
     }
 
     private func leavePace(_ link: Link, of group: Group) {

@@ -99,15 +99,22 @@ final class GroupSnapshots {
         carryOut(effects, in: group)
     }
 
-    /// Lets the sender take a step within the node's ``CopyPace``, unless a voter needs a snapshot.
+    /// Lets the sender take a step within the node's ``CopyPace``.
     private func atPace(in group: Group, _ step: () -> Void) {
-        guard let peer = sender.peer, group.id != .controller,
-            !(sender.waiting + [peer]).contains(where: group.core.configuration.allVoters.contains)
-        else { return step() }
-        let allowed = context.copyPace.allowance(for: peer, now: context.now)
-        sender.allowedBytes = allowed
+        let peer = pacedPeer(in: group)
+        sender.allowedBytes = group.followers.credit(of: peer)
         step()
-        context.copyPace.spend(allowed - exchange(&sender.allowedBytes, with: .max), on: peer)
+        group.followers.keep(credit: exchange(&sender.allowedBytes, with: .max), of: peer, in: group)
+    }
+
+    /// The member of the running transfer. The pace gives way if a voter waits behind it, or the disk needs the space
+    /// of the log that it holds.
+    @inline(never)  // The optimiser of Swift 6.3 crashes on it in `atPace`.
+    private func pacedPeer(in group: Group) -> NodeID? {
+        guard let peer = sender.peer else { return nil }
+        if context.diskBudget.isTight, source.store.duplicatesLog { return nil }
+        let voters = Set(group.ask { $0.configuration.allVoters })
+        return voters.isDisjoint(with: sender.waiting) ? peer : nil
     }
 
     /// Handles the outcome of a background task.

@@ -73,6 +73,9 @@ struct OutgoingSnapshot {
         if remainingBytes < progress.remainingBytes { progress = (remainingBytes, now) }
     }
 
+    /// The member is not to blame for a wait of the sender.
+    mutating func excuseStandstill(until now: UInt64) { progress.since = now }
+
     /// The next bytes to read; nil when all were handed out.
     mutating func nextChunk(bytesMax: Int) -> FileRange? {
         guard position < wanted.count else { return nil }

@@ -86,6 +86,7 @@ struct SnapshotSender {
     /// - Parameter leadership: nil while this node does not lead.
     mutating func tick(now: UInt64, leadership: Leadership?, into effects: inout SnapshotEffects) {
         if let leadership {
+            if allowedBytes <= 0 { transfer?.excuseStandstill(until: now) }
             if let transfer {
                 if now >= transfer.lastHeard + source.settings.timeout {
                     effects.problems.append(
