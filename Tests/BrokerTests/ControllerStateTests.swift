@@ -58,6 +58,8 @@ import Testing
         fed.apply(.membership(.add(d, .voter)))
         #expect(fed.holders("given") == given && Array(fed.holders("mixed")[..<3]) == [[c], [b, c, a], kept])
         #expect(fed.holders("mixed")[3...].allSatisfy { $0.contains(d.id) })
+        #expect(fed.error(.topics(.reassign(id: mixed.id, replicas: [3: []]))) == nil)
+        #expect(fed.state.record(mixed.id)?.partitions[3].chosenCount == 0)
         // Only the replicas of a node that leaves are replaced, also if that must wait for the next voter.
         for name in ["d", "b"] { fed.apply(.membership(.remove(name: name))) }
         #expect(fed.holders("given").allSatisfy { $0 == [a, c] } && fed.holders("mixed")[1] == [c, a])

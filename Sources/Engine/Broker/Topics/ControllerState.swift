@@ -405,7 +405,10 @@ package struct ControllerState: Hashable, Sendable {
             switch destination(of: partition, in: topic, wanted: nodes) {
             case .failure(let error): return error
             case .success(let replicas):
-                topic.partitions[Int(partition)].chosenCount = chosenCount(of: replicas)
+                // To cancel a move that nobody chose is no choice of nodes.
+                if !nodes.isEmpty || topic.partitions[Int(partition)].chosenCount > 0 {
+                    topic.partitions[Int(partition)].chosenCount = chosenCount(of: replicas)
+                }
                 guard replicas != topic.partitions[Int(partition)].replicas else { continue }
                 topic.partitions[Int(partition)].move(to: replicas, at: index, keepsOrigin: true)
             }
