@@ -9,25 +9,33 @@ extension ReplicatedBroker {
     private static let lookInterval: UInt64 = 5_000_000
     /// Nanoseconds in which the next partition must get its leader, or the wait ends.
     private static let standstillTime: UInt64 = 5_000_000_000
-    /// Milliseconds in which a node without the cluster's majority must confirm the partitions that it leads.
-    private static let minorityWaitMilliseconds: UInt32 = 250
+    /// Milliseconds that a confirmation may take if the node can answer without it, or expects none.
+    private static let shortWaitMilliseconds: UInt32 = 250
 
     /// Completes once this node has every topic that was created before the call, with a closure that describes the
     /// named ones. Call that on another thread, because thousands of partitions take milliseconds.
     ///
     /// Unlike ``describe(topics:waitMilliseconds:completion:)``, it wakes no partition. So it may name a leader that
     /// has just been deposed, and the offsets prove nothing.
+    /// - Parameter mayBeOld: if the node knows the named topics, a slow controller or its election delays nothing.
     package func routes(
-        to names: [String],
+        to names: [String], mayBeOld: Bool,
         completion: @escaping @Sendable (Result<@Sendable () -> ClusterDescription, RequestError>) -> Void
     ) {
         guard inbox.counters.hearsMajority.load(ordering: .relaxed) else {
-            return describe(topics: names, waitMilliseconds: Self.minorityWaitMilliseconds) { result in
+            return describe(topics: names, waitMilliseconds: Self.shortWaitMilliseconds) { result in
                 completion(result.map { cluster in { @Sendable in cluster } })
             }
         }
-        catchUp(timeout: Self.confirmationTimeout) { [self] result in
-            completion(result.map { { @Sendable [self] in describe(records(named: names)) { _ in true } } })
+        let isKnown = mayBeOld && !names.isEmpty && names.allSatisfy { topics.record($0) != nil }
+        let timeout = isKnown ? UInt64(Self.shortWaitMilliseconds) * 1_000_000 : Self.confirmationTimeout
+        catchUp(timeout: timeout) { [self] result in
+            let counters = inbox.counters
+            let isExcused =
+                isKnown && counters.hearsMajority.load(ordering: .relaxed)
+                && !counters.lacksController.load(ordering: .relaxed) && statuses.outage(of: .controller) == nil
+            if case .failure(let error) = result, !isExcused { return completion(.failure(error)) }
+            completion(.success { [self] in describe(records(named: names)) { _ in true } })
         }
     }
 

@@ -10,13 +10,14 @@ extension ClusterView {
     /// - Parameters:
     ///   - names: the topics to describe; none for all.
     ///   - areNew: the request has made the partitions. It then waits longer, and until this node's replicas serve.
+    ///   - mayBeOld: the view of known topics may be older, if the controller is slow to confirm it.
     static func current(
-        of names: [String], areNew: Bool, _ context: KafkaContext
+        of names: [String], areNew: Bool, mayBeOld: Bool, _ context: KafkaContext
     ) async -> Result<ClusterView, RequestError> {
         guard
             let engine = try? context.services.admission.admit(.describeTopics([]), from: context.caller, rates: .paid)
         else { return .failure(.unavailable("the caller's credentials are no longer valid; connect again")) }
-        let routes = await engine.call(.read) { $0.broker.routes(to: names, completion: $1) }
+        let routes = await engine.call(.read) { $0.broker.routes(to: names, mayBeOld: mayBeOld, completion: $1) }
         guard case .success(let describe) = routes else { return routes.map { ClusterView($0(), context) } }
         var cluster = describe()
         if areNew || !names.isEmpty && cluster.topics.contains(where: { $0.partitions.contains(where: \.isOpening) }) {

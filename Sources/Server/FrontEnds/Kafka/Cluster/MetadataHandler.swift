@@ -129,7 +129,7 @@ struct MetadataHandler {
 
     /// Returns a view that is no older than the call, or else the one that this node has.
     private func describe(_ names: [String], areNew: Bool = false) async -> (ClusterView, isCurrent: Bool) {
-        switch await ClusterView.current(of: names, areNew: areNew, context) {
+        switch await ClusterView.current(of: names, areNew: areNew, mayBeOld: mayAnswerFromOldView, context) {
         case .success(let view):
             context.session.server.hasKnownTopics.store(true, ordering: .relaxed)
             return (view, true)
