@@ -101,12 +101,18 @@ final class GroupSchedule {
         delayed.removeAll { $0.proposer.queue.releaseTime <= now }
     }
 
-    /// Before this time, no group's snapshots have anything to do on a tick.
+    /// Before this time, no idle group has to check its log.
     private var snapshotsDue: UInt64 = 0
+    /// The groups whose snapshots have something to do on the next tick.
+    private var busySnapshots: [GroupID] = []
+
+    func noteBusySnapshots(of group: GroupID) { busySnapshots.append(group) }
+
+    func drainBusySnapshots() -> [GroupID] { exchange(&busySnapshots, with: []) }
 
     func noteSnapshots(dueAt time: UInt64) { snapshotsDue = min(snapshotsDue, time) }
 
-    /// Returns whether any group's snapshots are due. If so, all groups must note their times again.
+    /// Returns whether any idle group's check is due. If so, all groups must note their times again.
     func beginSnapshotTick(now: UInt64) -> Bool {
         guard now >= snapshotsDue else { return false }
         snapshotsDue = .max

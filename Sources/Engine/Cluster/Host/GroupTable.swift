@@ -39,8 +39,7 @@ final class GroupTable: HostPart {
 
     func add(_ group: Group, isSealed: Bool) {
         schedule.touch(group)
-        all.append(group)
-        all.sort { $0.id < $1.id }
+        all.insert(group, at: all.lastIndex { $0.id < group.id }.map { $0 + 1 } ?? 0)
         byID[group.id] = group
         if group.snapshots != nil { withSnapshots.append(group) }
         group.snapshots?.wake()
@@ -67,7 +66,11 @@ final class GroupTable: HostPart {
 
     /// Ticks the snapshot transfers and the trimmers, if any of them is due.
     func tickSnapshots() {
-        if schedule.beginSnapshotTick(now: now) { withSnapshots.visit { $0.snapshots?.tick(in: $0) } }
+        for id in schedule.drainBusySnapshots() {
+            if let group = byID[id] { group.snapshots?.tick(in: group, wasListed: true) }
+        }
+        guard schedule.beginSnapshotTick(now: now) else { return }
+        withSnapshots.visit { $0.snapshots?.tick(in: $0, wasListed: false) }
     }
 
     // MARK: groups that don't run

@@ -235,7 +235,8 @@ final class Liveness: HostPart {
             .processPaused,
             "this process did not run for \(milliseconds) ms: it was suspended, or its machine is overloaded")
         stalls.notePause(of: nanoseconds, until: now)
-        for group in groups.all { group.pause() }
+        // A sleeping group has no lease.
+        for group in schedule.awake { group.pause() }
         peers.excuseAll(for: nanoseconds, now: now)
         for peer in peers.known { roundTrips.voidAnswers(of: peer, now: now) }
         guard nanoseconds >= Self.longPauseTicks * settings.tickInterval else { return }

@@ -9,8 +9,10 @@ final class GroupSnapshots {
     private let context: HostContext
     /// Before this time on the host's clock, a tick finds nothing to do.
     private var nextTick: UInt64 = 0 {
-        didSet { context.schedule.noteSnapshots(dueAt: nextTick) }
+        didSet { planTick() }
     }
+    /// Whether the schedule lists the group for the next tick.
+    private var isListed: Bool = false
     private let log: LogPipeline
     let source: SnapshotSource
     private(set) var sender: SnapshotSender
@@ -65,10 +67,22 @@ final class GroupSnapshots {
     /// Makes the next tick check for work, even if nothing was applied since the last one.
     func wake() { (idleAt, nextTick) = (nil, 0) }
 
+    /// The checks of idle groups are rounded up to common times, because finding the due ones visits them all.
+    private func planTick() {
+        guard nextTick > 0 else {
+            if !exchange(&isListed, with: true) { context.schedule.noteBusySnapshots(of: source.group) }
+            return
+        }
+        let step = max(source.settings.compactionInterval / 4, 1)
+        context.schedule.noteSnapshots(dueAt: nextTick + (step - nextTick % step) % step)
+    }
+
     /// Drives the transfers' timers and the trimmer.
-    func tick(in group: Group) {
+    /// - Parameter wasListed: the schedule has just taken the group off its list.
+    func tick(in group: Group, wasListed: Bool) {
+        if wasListed { isListed = false } else if isListed { return }
         // There may be thousands of groups, and few of them send or receive a snapshot.
-        guard context.now >= nextTick else { return context.schedule.noteSnapshots(dueAt: nextTick) }
+        guard context.now >= nextTick else { return planTick() }
         defer { nextTick = isIdle ? trimmer.nextCheck : 0 }
         if group.core.isAsleep, idleAt == group.applier.applied, !needsDiskSpace, !isLogDamaged {
             trimmer.postpone(now: context.now)
