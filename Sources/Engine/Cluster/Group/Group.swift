@@ -8,6 +8,9 @@ import Raft
 import SegmentedLog
 
 final class Group {
+    /// The idle ticks after which a partition sleeps. A single record costs the heartbeats of this time.
+    static let partitionQuiesceTicks: Int = 30
+
     let id: GroupID
     let context: HostContext
     /// Copies of the context's references. Reaching these objects through the context would retain them each time.
@@ -67,6 +70,7 @@ final class Group {
             applied: applied, configurationEntries: history.changes.map(\.index).filter { $0 > applied })
         var settings = context.settings.raft
         settings.announcesCommits = machine.isReadOnFollowers
+        if id >= .firstPartition { settings.quiesceTicks = min(settings.quiesceTicks, Self.partitionQuiesceTicks) }
         core = RaftCore(
             id: context.member.id, configuration: history.membership(asOf: applied).configuration, restored: restored,
             settings: settings, seed: seed ^ id.rawValue)
@@ -151,7 +155,7 @@ final class Group {
     /// Advances the core's timers, retries what has failed, and gives up on requests whose time is over.
     func tick() {
         let now = context.now
-        stepRoutinely(.tick)
+        if !awaitsItsTurn { stepRoutinely(.tick) }
         if core.leader != nil { reads.retryDropped() }
         if followers.resumesReading(now: now) { step(.entriesAvailable) }
         proposer.expire(now: now, isLeader: core.role == .leader)
@@ -163,8 +167,13 @@ final class Group {
 
     /// Whether the group sleeps, needs no turn, and has no request that could time out.
     var needsNoTicks: Bool {
-        core.isAsleep && !slot.isDirty && hasNoQueuedRequests && proposer.writes.isEmpty && !applier.waitsForStore
+        (core.isAsleep || awaitsItsTurn) && !slot.isDirty && hasNoQueuedRequests && proposer.writes.isEmpty
+            && !applier.waitsForStore
     }
+
+    /// Whether this is a new replica that no leader has addressed yet. Its timers stand still, or it would ask for a
+    /// leader and keep the whole group awake. A leader that adds it calls until it answers.
+    private var awaitsItsTurn: Bool { core.term == 0 && id >= .firstPartition && core.isRecovering }
 
     private var isIdlePartition: Bool {
         id >= .firstPartition && hasNoQueuedRequests && applier.applied >= applier.committed
