@@ -14,7 +14,7 @@ extension Group {
         // Replicas that are added later receive those old changes too. The core must be told of every change, so it
         // gets an empty change in place of an outdated one.
         let isOutdated = members.history.membership(asOf: index - 1).outdates(change)
-        members.apply(change, at: index)
+        members.apply(change, at: index, now: context.now)
         step(.configurationApplied(isOutdated ? ConfigurationChange([]) : change.change))
     }
 
@@ -26,13 +26,14 @@ extension Group {
     ///   - all: the target of a group without assigned nodes.
     ///   - mayRemove: whether a removal may be proposed yet.
     ///   - mayAdd: tells whether a replica on a node may start to catch up.
+    ///   - mayBegin: tells whether another step of a kind may begin.
     ///   - isGone: tells whether a node has left the cluster.
     ///   - isAlive: tells whether a node is this one or in contact with it.
     ///   - isFit: tells whether a node can take entries now.
     ///   - isWhole: tells whether this replica's files were checked since it leads and the move began.
     /// - Returns: the change that was proposed, if any.
     func reconcile(
-        orElse all: GroupTarget, mayRemove: Bool, mayAdd: (NodeID) -> Bool, isGone: (NodeID) -> Bool,
+        orElse all: GroupTarget, mayRemove: Bool, mayAdd: (NodeID) -> Bool, mayBegin: (MoveSteps.Kind) -> Bool, isGone: (NodeID) -> Bool,
         isAlive: (NodeID) -> Bool,
         isFit: (NodeID) -> Bool, isWhole: () -> Bool
     ) -> ConfigurationChange? {
@@ -44,14 +45,17 @@ extension Group {
             towards: target, core: core, applied: applier.applied, mayRemove: mayRemove, mayAdd: mayAdd,
             now: context.now, isGone: isGone, isAlive: isAlive, isFit: isFit)
         switch step {
-        case .nothing: break
+        case .nothing: members.noteWait(in: context.desired.declared.version, from: core.configuration, mayRemove: mayRemove)
         case .change(let change):
             // A node that has left a partition deletes its files, which may be the last whole ones.
             let dropsReplica = change.steps.contains { $0.operation == .remove && target.leaving.contains($0.node) }
             if dropsReplica, snapshots != nil, !isWhole() { break }
+            guard change.steps.contains(where: { !core.configuration.members.contains($0.node) }) || mayBegin(.change)
+            else { break }
             propose(change, version: target.version)
             return change
         case .stepAside:
+            guard mayBegin(.transfer) else { break }
             let preferred = successor(for: target) { $0 == target.preferredLeader && isFit($0) }
             if let successor = preferred ?? successor(for: target, where: isAlive) {
                 self.step(.transferLeadership(to: successor))
@@ -63,10 +67,12 @@ extension Group {
     /// Whether a change of the members is in the log, and is not applied yet.
     var isChangingMembers: Bool { ask { !$0.configurationEntries.isEmpty } }
 
-    /// The new replicas to which this leader copies its log. One that does not answer is left out.
+    /// The new replicas to which this leader copies its log. One that does not answer is left out, once its node has had
+    /// the time to open it.
     var fillingReplicas: [NodeID] {
         guard ask({ !$0.configuration.learners.isEmpty }) else { return [] }
-        return core.progress.filter { $0.isLive && followers.isCopying(to: $0.id) }.map(\.id)
+        let isNew = context.now < members.changedAt + MembershipReconciler.openingTime
+        return core.progress.filter { ($0.isLive || isNew) && followers.isCopying(to: $0.id) }.map(\.id)
     }
 
     /// The target, if this node leads, the group has reached it, and the controller waits for that. A majority of

@@ -93,9 +93,10 @@ final class Leaderships: HostPart {
     }
 
     /// Hands over a group that this node leads, if another member would lead it better. Returns whether it did.
-    func yieldIfDue(_ group: Group) -> Bool {
+    /// - Parameter mayPrefer: whether it may go to its preferred leader although this node is fit to lead.
+    func yieldIfDue(_ group: Group, mayPrefer: Bool) -> Bool {
         yieldForDiskSpace(group) || yieldForController(group) || yieldForLag(group) || yieldForClock(group)
-            || group.yieldToPreferredLeader(after: Self.preferredLeaderDelay, isAlive: liveness.canLead)
+            || mayPrefer && group.yieldToPreferredLeader(after: Self.preferredLeaderDelay, isAlive: liveness.canLead)
     }
 
     /// Hands a group over if this node's disk is nearly full and the other voters can write without it.

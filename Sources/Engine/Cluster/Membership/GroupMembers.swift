@@ -22,7 +22,14 @@ final class GroupMembers {
     /// When this node learned of them, on the host's clock.
     private(set) var assignedAt: UInt64 = 0
     /// The version of the target that the group has reached; nil if it must be checked again.
-    private var observedVersion: UInt64?
+    private var observedVersion: UInt64? {
+        didSet { wait = nil }
+    }
+    /// Set while the group can do nothing but add one of these nodes, as of a version of the cluster's members.
+    /// Thousands of partitions may wait for their turn, and each check must pass them quickly.
+    private var wait: (newcomers: [NodeID], version: UInt64)?
+    /// When the last change of the members was applied, on the host's clock.
+    private(set) var changedAt: UInt64 = 0
     /// When the group was found to have reached that version, on the host's clock.
     private(set) var reachedAt: UInt64 = 0
 
@@ -41,8 +48,27 @@ final class GroupMembers {
     /// Whether the group has the members that it should have.
     func hasReached(_ target: GroupTarget) -> Bool { observedVersion == target.version }
 
+    /// The same for the assigned target, or else for `all`.
+    func hasReached(orElse all: GroupTarget) -> Bool { observedVersion == assigned?.version ?? all.version }
+
+    /// Records that the leader has found no step to take.
+    func noteWait(in version: UInt64, from current: Configuration, mayRemove: Bool) {
+        guard let assigned, mayRemove, current.learners.isEmpty, !current.isJoint, assigned.learners.isEmpty else {
+            return
+        }
+        let newcomers = assigned.voters.filter { !current.voters.contains($0) }
+        wait = newcomers.isEmpty ? nil : (newcomers, version)
+    }
+
+    /// Whether the group's only next step is to add a node, and none of them may be added now.
+    func waitsToAdd(in version: UInt64, mayAdd: (NodeID) -> Bool) -> Bool {
+        guard let wait, wait.version == version else { return false }
+        return !wait.newcomers.contains(where: mayAdd)
+    }
+
     /// A committed change was applied.
-    func apply(_ change: VersionedChange, at index: LogIndex) {
+    func apply(_ change: VersionedChange, at index: LogIndex, now: UInt64) {
+        changedAt = now
         if index > history.base.index { history.add(change, at: index) }
         observedVersion = nil
     }

@@ -32,13 +32,11 @@ final class MembershipReconciler: HostPart {
     static let recordInterval: UInt64 = 500_000_000
     /// The most new replicas on one node that a leader fills at the same time. The other partitions wait.
     static let fillingMax: Int = 4
-    /// The most partitions whose changes of members a leader has in flight. Each costs several syncs on each replica.
-    static let changesMax: Int = 16
-    /// Nanoseconds after which a change no longer counts as in flight, as its group may be unable to commit.
-    static let changeTime: UInt64 = 1_000_000_000
+    /// Nanoseconds for which a new replica that does not answer counts among those.
+    static let openingTime: UInt64 = 3_000_000_000
     /// How long a group stays at its target before old replicas are deleted, so that all members learn of the change.
     static let settledTime: UInt64 = 1_000_000_000
-    /// The most transfers to preferred leaders per check.
+    /// The most transfers to better leaders per check.
     static let yieldsMax: Int = 8
 
     let context: HostContext
@@ -52,8 +50,7 @@ final class MembershipReconciler: HostPart {
     private var removalsDue: UInt64 = 0
     private var nextMove: UInt64 = 0
     private var nextReport: UInt64 = 0
-    /// The partitions' changes that are in flight, with the nodes that they add.
-    private var changes: [(group: GroupID, since: UInt64, newcomer: NodeID?)] = []
+    private var steps: MoveSteps = MoveSteps()
 
     init(
         context: HostContext, groups: GroupTable, liveness: Liveness, leaderships: Leaderships, router: ProposalRouter,
@@ -95,46 +92,66 @@ final class MembershipReconciler: HostPart {
     /// Takes the next step in each group led here. Only a few partitions change at a time, which spares the disk.
     /// - Returns: true if all groups led here have their desired members and none needs another leader.
     private func reconcileGroups(mayYield: Bool) -> Bool {
-        let (declared, all) = (desired.declared, desired.target)
+        let all = desired.target
         let led = groups.all.filter { $0.core.role == .leader }
-        changes.removeAll { now >= $0.since + Self.changeTime || groups[$0.group]?.isChangingMembers != true }
+        steps.refresh(groups)
         var filling: [NodeID: Int] = [:]
-        for node in led.lazy.filter({ $0.id >= .firstPartition }).flatMap(\.fillingReplicas) {
+        for node in led.filter({ $0.id >= .firstPartition && $0.slot.isAwake }).flatMap(\.fillingReplicas) + steps.newcomers {
             filling[node, default: 0] += 1
         }
-        for node in changes.compactMap(\.newcomer) { filling[node, default: 0] += 1 }
         var yields = 0
         var areSettled = true
         for group in led {
-            let isPartition = group.id >= .firstPartition
-            func mayAdd(_ node: NodeID) -> Bool {
-                !isPartition || filling[node] ?? 0 < Self.fillingMax && liveness.isAlive(node)
-            }
-            if isPartition, changes.count >= Self.changesMax {
+            let hasTarget = group.members.assigned != nil || desired.declared.version > 0
+            let hasReached = !hasTarget || group.members.hasReached(orElse: all)
+            if !hasReached {
                 areSettled = false
-            } else if group.members.assigned != nil || declared.version > 0 {
-                let change = group.reconcile(
-                    orElse: all, mayRemove: group.id != .controller || now >= removalsDue, mayAdd: mayAdd,
-                    isGone: { declared.member($0) == nil }, isAlive: liveness.isAlive, isFit: liveness.takesEntries,
-                    isWhole: { scrubber.proves(group, since: max(group.members.assignedAt, group.ledSince)) })
-                if isPartition, let change, group.isChangingMembers {
-                    let newcomer = change.steps.first { !group.core.configuration.members.contains($0.node) }?.node
-                    changes.append((group.id, now, newcomer))
-                    if let newcomer { filling[newcomer, default: 0] += 1 }
-                }
-                if !group.members.hasReached(group.target(orElse: all)) { areSettled = false }
+                advance(group, filling: &filling)
             }
-            if mayYield, yields < Self.yieldsMax, leaderships.yieldIfDue(group) { yields += 1 }
+            guard mayYield, yields < Self.yieldsMax, !group.isTransferring else { continue }
+            // A new leader would begin the copy and the check of its files again.
+            let mayPrefer = steps.admits(.transfer) && (hasReached || !isMovingOn(group))
+            if leaderships.yieldIfDue(group, mayPrefer: mayPrefer) {
+                yields += 1
+                steps.note(group, change: nil)
+            }
         }
-        return areSettled && yields == 0 && !context.isDiskLow && !liveness.lags(member.id)
+        return areSettled && yields == 0 && steps.isEmpty && !context.isDiskLow && !liveness.lags(member.id)
+    }
+
+    /// Whether a partition's move needs only nodes that are up.
+    private func isMovingOn(_ group: Group) -> Bool {
+        group.members.assigned?.voters.allSatisfy(liveness.isAlive) ?? false
+    }
+
+    /// Takes a group's next step, if the bounds allow it.
+    /// - Parameter filling: the number of new replicas on each node that this leader fills.
+    private func advance(_ group: Group, filling: inout [NodeID: Int]) {
+        guard !group.isTransferring else { return }
+        let isPartition = group.id >= .firstPartition
+        func mayAdd(_ node: NodeID) -> Bool {
+            !isPartition || steps.admits(.addition) && filling[node] ?? 0 < Self.fillingMax && liveness.isAlive(node)
+        }
+        guard !group.members.waitsToAdd(in: desired.declared.version, mayAdd: mayAdd) else { return }
+        let declared = desired.declared
+        let change = group.reconcile(
+            orElse: desired.target, mayRemove: group.id != .controller || now >= removalsDue, mayAdd: mayAdd,
+            mayBegin: { !isPartition || steps.admits($0) }, isGone: { declared.member($0) == nil },
+            isAlive: liveness.isAlive, isFit: liveness.takesEntries,
+            isWhole: { scrubber.proves(group, since: max(group.members.assignedAt, group.ledSince)) })
+        guard isPartition else { return }
+        let before = steps.newcomers.count
+        steps.note(group, change: change)
+        for node in steps.newcomers.dropFirst(before) { filling[node, default: 0] += 1 }
     }
 
     /// Tells the controller which groups have ended their moves.
     private func reportReachedTargets() {
+        guard now >= nextReport else { return }
         let reached = groups.all.compactMap { group in
             group.targetToReport.map { ReachedTarget(group: group.id, version: $0.version) }
         }
-        guard !reached.isEmpty, hasCurrentController(), now >= nextReport else { return }
+        guard !reached.isEmpty, hasCurrentController() else { return }
         nextReport = now + Self.recordInterval
         context.callbacks.targetsReached(Array(reached.prefix(ReachedTarget.countMax)))
     }

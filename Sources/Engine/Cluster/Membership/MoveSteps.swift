@@ -1,0 +1,44 @@
+// The steps of moves that a leader has in flight. Each costs several syncs on each replica of its partition. A new step
+// begins only when an earlier one has ended, so a slow disk slows the moves and never builds a queue before clients.
+import Raft
+
+struct MoveSteps {
+    /// Each kind has its own bound, so that thousands of transfers delay no copy.
+    enum Kind { case addition, change, transfer }
+
+    /// The most steps of one kind; fewer while the node waits for processors.
+    static let countMax: Int = 8
+    static let countMaxWhenShort: Int = 2
+    /// Nanoseconds after which a step no longer counts, as its group may be unable to commit.
+    static let stepTime: UInt64 = 1_000_000_000
+
+    private var steps: [(group: GroupID, kind: Kind, since: UInt64, newcomer: NodeID?)] = []
+    private var limit: Int = countMax
+
+    var isEmpty: Bool { steps.isEmpty }
+
+    /// The nodes that are being added, once for each partition.
+    var newcomers: [NodeID] { steps.compactMap(\.newcomer) }
+
+    func admits(_ kind: Kind) -> Bool { steps.count { $0.kind == kind } < limit }
+
+    /// Forgets the steps that have ended.
+    mutating func refresh(_ groups: GroupTable) {
+        limit = groups.context.isShortOfProcessors ? Self.countMaxWhenShort : Self.countMax
+        steps.removeAll { step in
+            guard groups.now < step.since + Self.stepTime, let group = groups[step.group] else { return true }
+            guard step.kind == .transfer else { return !group.isChangingMembers }
+            return !group.isTransferring && group.core.leader != nil
+        }
+    }
+
+    /// Counts what a partition has just begun, if anything.
+    mutating func note(_ group: Group, change: ConfigurationChange?) {
+        if let change, group.isChangingMembers {
+            let newcomer = change.steps.first { !group.core.configuration.members.contains($0.node) }?.node
+            steps.append((group.id, newcomer == nil ? .change : .addition, group.context.now, newcomer))
+        } else if group.isTransferring {
+            steps.append((group.id, .transfer, group.context.now, nil))
+        }
+    }
+}
