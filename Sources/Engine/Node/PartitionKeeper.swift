@@ -43,6 +43,12 @@ final class PartitionKeeper: Sendable {
         /// New replicas that wait for the end of `batch`. They stay closed, so one that is deleted meanwhile never gets
         /// files. This bounds the disk's backlog by the assigned partitions, however fast topics come and go.
         var deferred: OpeningQueue = OpeningQueue()
+        /// The same for replicas that move here. No client waits for them, so they go last, with rests between batches.
+        /// They are in the order in which leaders add them, whatever their topics.
+        var arriving: OpeningQueue = OpeningQueue()
+        var isResting: Bool = false
+        /// The topics as of their last changes. A change mostly concerns few of a topic's partitions.
+        var topics: [UInt64: TopicRecord] = [:]
         /// Partitions that are out of service because the ``GroupBudget`` was used up.
         var overBudget: Set<GroupID> = []
         /// Closed, and to be deleted together.
@@ -68,6 +74,9 @@ final class PartitionKeeper: Sendable {
     private let reading: any BlockingExecutor
     private let consumerGroups: ReplicatedGroups
 
+    /// The replicas that move here and are opened together, and the nanoseconds from one such batch to the next.
+    private static let arrivalsMax: Int = 16
+    private static let arrivalInterval: UInt64 = 200_000_000
     /// Nanoseconds before a failed deletion is retried.
     private static let removalRetryDelay: UInt64 = 5_000_000_000
 
@@ -95,8 +104,9 @@ final class PartitionKeeper: Sendable {
                 statuses.forgetLeader(of: partition.group)
                 if state.slots[partition.group]?.want(nil) == true { groups.append(partition.group) }
             }
+            if let deleted = change.deleted { state.topics[deleted.id] = nil }
             for topic in change.topics {
-                for number in 0..<topic.partitionCount {
+                for number in topic.partitions(changedSince: state.topics.updateValue(topic, forKey: topic.id)) {
                     let group = topic.partitions[Int(number)].group
                     let held = HeldPartition(number, of: topic, on: node)
                     if let held, state.slots[group] == nil { state.slots[group] = Slot(known: held) }
@@ -165,8 +175,20 @@ final class PartitionKeeper: Sendable {
             let next = state.withLock {
                 $0.batch.isEmpty ? $0.deferred.drain(atMost: GroupOpener.partitionsPerNote) : []
             }
-            guard !next.isEmpty else { return }
+            guard !next.isEmpty else { break }
             step(next, mayCreate: true, on: host)
+        }
+        let arrivals = state.withLock { state -> [GroupID] in
+            guard state.batch.isEmpty, !state.isResting else { return [] }
+            let next = state.arriving.drain(atMost: Self.arrivalsMax)
+            state.isResting = !next.isEmpty
+            return next
+        }
+        guard !arrivals.isEmpty else { return }
+        step(arrivals, mayCreate: true, on: host)
+        host.after(Self.arrivalInterval) { [self, unowned host] in
+            state.withLock { $0.isResting = false }
+            settle([], on: host)
         }
     }
 
@@ -204,7 +226,11 @@ final class PartitionKeeper: Sendable {
             let isNew = !opener.registry.contains(wanted.stem)
             guard state.isCurrent || !isNew else { return nil }
             if isNew, !mayCreate {
-                state.deferred.insert(group, of: wanted.topic)
+                if wanted.isFounder {
+                    state.deferred.insert(group, of: wanted.topic)
+                } else {
+                    state.arriving.insert(group, of: "")
+                }
                 return nil
             }
             if let owner = state.folders[wanted.title], owner != group {
@@ -216,6 +242,7 @@ final class PartitionKeeper: Sendable {
             return .open(state.isCurrent ? wanted : wanted.unconfirmed)
         case (.closed, nil):
             state.deferred.remove(group, of: slot.known.topic)
+            state.arriving.remove(group, of: "")
             guard state.isCurrent else { return nil }
             guard opener.registry.contains(slot.known.stem) else {
                 state.slots[group] = nil
