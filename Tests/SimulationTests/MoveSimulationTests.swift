@@ -1,9 +1,9 @@
 // Moves keep their pace and need only a majority, and every node tells the truth about them.
 import Broker
 import Cluster
-import Raft
 import KeyCalls
 import KeyValue
+import Raft
 import Records
 import StrataNode
 import SuiteTraits

@@ -56,8 +56,12 @@ package struct TopicRecord: Hashable, Sendable {
 
     /// The numbers of the partitions that differ from an earlier record of this topic; all if its settings do.
     package func partitions(changedSince old: TopicRecord?) -> [UInt32] {
-        guard let old, old.settings == settings, old.isEverywhere == isEverywhere else { return Array(0..<partitionCount) }
-        return (0..<partitionCount).filter { $0 >= old.partitionCount || old.partitions[Int($0)] != partitions[Int($0)] }
+        guard let old, old.settings == settings, old.isEverywhere == isEverywhere else {
+            return Array(0..<partitionCount)
+        }
+        return (0..<partitionCount).filter {
+            $0 >= old.partitionCount || old.partitions[Int($0)] != partitions[Int($0)]
+        }
     }
 
     /// Returns a partition's Raft group; nil if there is no such partition.

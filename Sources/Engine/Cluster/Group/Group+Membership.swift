@@ -33,7 +33,8 @@ extension Group {
     ///   - isWhole: tells whether this replica's files were checked since it leads and the move began.
     /// - Returns: the change that was proposed, if any.
     func reconcile(
-        orElse all: GroupTarget, mayRemove: Bool, mayAdd: (NodeID) -> Bool, mayBegin: (MoveSteps.Kind) -> Bool, isGone: (NodeID) -> Bool,
+        orElse all: GroupTarget, mayRemove: Bool, mayAdd: (NodeID) -> Bool, mayBegin: (MoveSteps.Kind) -> Bool,
+        isGone: (NodeID) -> Bool,
         isAlive: (NodeID) -> Bool,
         isFit: (NodeID) -> Bool, isWhole: () -> Bool
     ) -> ConfigurationChange? {
@@ -45,7 +46,8 @@ extension Group {
             towards: target, core: core, applied: applier.applied, mayRemove: mayRemove, mayAdd: mayAdd,
             now: context.now, isGone: isGone, isAlive: isAlive, isFit: isFit)
         switch step {
-        case .nothing: members.noteWait(in: context.desired.declared.version, from: core.configuration, mayRemove: mayRemove)
+        case .nothing:
+            members.noteWait(in: context.desired.declared.version, from: core.configuration, mayRemove: mayRemove)
         case .change(let change):
             // A node that has left a partition deletes its files, which may be the last whole ones.
             let dropsReplica = change.steps.contains { $0.operation == .remove && target.leaving.contains($0.node) }
@@ -67,8 +69,8 @@ extension Group {
     /// Whether a change of the members is in the log, and is not applied yet.
     var isChangingMembers: Bool { ask { !$0.configurationEntries.isEmpty } }
 
-    /// The new replicas to which this leader copies its log. One that does not answer is left out, once its node has had
-    /// the time to open it.
+    /// The new replicas to which this leader copies its log. One that does not answer is left out, once its node has
+    /// had the time to open it.
     var fillingReplicas: [NodeID] {
         guard ask({ !$0.configuration.learners.isEmpty }) else { return [] }
         let isNew = context.now < members.changedAt + MembershipReconciler.openingTime

@@ -96,7 +96,9 @@ final class MembershipReconciler: HostPart {
         let led = groups.all.filter { $0.core.role == .leader }
         steps.refresh(groups)
         var filling: [NodeID: Int] = [:]
-        for node in led.filter({ $0.id >= .firstPartition && $0.slot.isAwake }).flatMap(\.fillingReplicas) + steps.newcomers {
+        for node in led.filter({ $0.id >= .firstPartition && $0.slot.isAwake }).flatMap(\.fillingReplicas)
+            + steps.newcomers
+        {
             filling[node, default: 0] += 1
         }
         var yields = 0
