@@ -23,33 +23,30 @@ final class RESPConnection: StreamHandler {
     let readOrder: ReadOrder? = ReadOrder()
     let flow: ConnectionFlow
 
-    private var intake: Intake = .open
+    private(set) var intake: Intake = .open
     /// Set after an ``InputOverflow``: the commands that are dropped and have not got their error yet. Each needs one,
     /// because redis-py reports no error of a pipeline unless it can read all replies.
     private var refusedCount: Int?
     /// The store has given answers that are not written yet.
     private var hasNewAnswers: Bool = false
-    /// Whether the request layer holds reads back. A read waits until it is next in order and this connection can
-    /// buffer its answer.
-    private var hasWaitingReads: Bool { readOrder?.isEmpty == false }
 
-    private var parser: RESPParser = RESPParser()
+    private(set) var parser: RESPParser = RESPParser()
     /// While a pass borrows the parser, nothing else may touch it.
-    private var isParsing: Bool = false
-    private let transaction: RESPTransaction = RESPTransaction()
+    private(set) var isParsing: Bool = false
+    let transaction: RESPTransaction = RESPTransaction()
     /// A request that must wait for those before it. Its command is still in the parser.
-    private var held: RESPRequest?
-    private let client: RESPClient
-    private var access: RESPAccess
+    private(set) var held: RESPRequest?
+    let client: RESPClient
+    private(set) var access: RESPAccess
     /// Shared by the requests of the present caller. Nil once the connection has ended, which breaks the cycle.
     private var sender: KeySender?
 
-    private var answers: RESPAnswers
-    private var phase: Phase = .reading
+    private(set) var answers: RESPAnswers
+    private(set) var phase: Phase = .reading
     /// The scripts that this pass has read in a row. They start together when it ends.
     private var unsentScripts: [ScriptGroup.Member] = []
 
-    private var pipeline: RESPPipeline = RESPPipeline()
+    private(set) var pipeline: RESPPipeline = RESPPipeline()
     /// Until when a command is refused; see ``RESPLimits/scriptFallbackTime``.
     private var refusesUntil: NIODeadline?
 
@@ -80,13 +77,6 @@ extension RESPConnection {
         guard flow.admit(bytes), !isParsing else { return }
         if parser.bufferedBytes == 0, isAnswered { pipeline.begin(at: answers.oldest, on: flow, in: writeOrder) }
         parser.append(bytes)
-    }
-
-    var takesInput: Bool { intake == .open }
-    var isAnswered: Bool { answers.count == 0 }
-
-    var nextRequest: (number: UInt64, isUnfinished: Bool) {
-        (answers.oldest, intake == .open && parser.bufferedBytes > 0)
     }
 
     func flowChanged(to stage: ConnectionFlow.Stage) {
@@ -147,17 +137,6 @@ extension RESPConnection {
         countMemory()
         guard flow.isInputClosed || flow.isStopping && parser.bufferedBytes == 0 else { return }
         if intake == .open, isAnswered, refusedCount ?? 0 == 0 { flow.end() }
-    }
-
-    private func countMemory() {
-        let buffered = parser.bufferedBytes
-        // A few bytes are usually still in the channel's own buffer.
-        let bufferBytes = buffered > MemoryBudget.smallBytesMax ? parser.capacityBytes : 0
-        flow.holdInput(
-            bytes: buffered + transaction.queuedBytes + answers.inFlightBytes,
-            awaitsAnswer: intake != .open || !isAnswered,
-            memoryBytes: bufferBytes + transaction.memoryBytes + (phase == .writing ? 0 : answers.inFlightBytes))
-        flow.holdAnswers(bytes: answers.heldBytes)
     }
 }
 
@@ -308,12 +287,6 @@ extension RESPConnection {
         return true
     }
 
-    /// Whether the next reads may be answered straight from the store, without a ticket or a place in the queue.
-    private var mayGetAtOnce: Bool {
-        answers.count == 0 && held == nil && access.isIdentified && !transaction.isOpen
-            && (transaction.database ?? client.database) == .zero
-    }
-
     private func getAtOnce(_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int {
         requests.getAtOnce(keys, by: access.caller, operation: operations.keys.get, begun: now) {
             answers.append(value: $0)
@@ -446,11 +419,6 @@ extension RESPConnection: KeyClient {
         return tag == answers.oldest ? .free : .behind
     }
 
-    var mayOverdraw: Bool { flow.mayOverdraw }
-    var rank: Claimant.Rank { flow.rank }
-
-    func firstUnanswered(from tag: UInt64) -> UInt64 { answers.firstUnanswered(from: tag) }
-
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
         guard flow.takesAnswers else { return 0 }
         hasNewAnswers = true
@@ -464,11 +432,6 @@ extension RESPConnection: KeyClient {
             refusesUntil = flow.channel.map { $0.eventLoop.now + RESPLimits.scriptFallbackTime }
         }
         return answers.accept(answer, to: tag, isLoneScript: isLone)
-    }
-
-    /// Whether a request is a script that is not part of a pipeline.
-    private func isLoneScript(_ tag: UInt64) -> Bool {
-        tag == pipeline.start && answers.count == 1 && answers.isScript(tag) && !isParsing && parser.bufferedBytes == 0
     }
 
     func sendAnswers() {
