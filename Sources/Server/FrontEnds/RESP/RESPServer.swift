@@ -45,7 +45,6 @@ final class RESPServer: Sendable {
         let scripts = ScriptEngine(cursors: RESPCursors(memory: gate.memory), memory: gate.memory)
         let setUp: ListeningChannel.SetUp = { channel in
             let options = channel.syncOptions
-            try options?.setOption(.socketOption(.so_keepalive), value: 1)
             try options?.setOption(.allowRemoteHalfClosure, value: true)
             try options?.setOption(
                 .writeBufferWaterMark, value: .init(low: RESPLimits.outputBytesMax / 4, high: RESPLimits.outputBytesMax)

@@ -6,6 +6,7 @@
 // refuse a connection by throwing: the HTTP library has built its async channel by then, and one that is dropped
 // unused ends the process. It closes the connection as soon as it is active instead.
 package import Cluster
+import Glibc
 package import NIOCore
 package import ServerConfig
 import Synchronization
@@ -15,6 +16,10 @@ package import Telemetry
 package final class ConnectionGate: Sendable {
     /// The memory that TLS adds to a connection: its keys, and a buffer for one record in each direction.
     static let tlsBytes: Int = 48 << 10
+    /// The kernel probes a connection that has been silent for this long, and closes it if the probes of as many
+    /// seconds get no answer. Both numbers are Valkey's.
+    package static let keepAliveSeconds: Int = 300
+    private static let keepAliveProbes: Int = 3
 
     /// Nil without TLS.
     package let certificates: NodeCertificates?
@@ -56,6 +61,7 @@ package final class ConnectionGate: Sendable {
             awaitsAuthentication: isSecured)
         let key = ObjectIdentifier(channel)
         index.withLock { $0[key] = connection }
+        if listener != .peers { Self.probeWhenIdle(channel) }
         if listener != .peers, memory.totalBytes <= ConnectionLimits.smallMemoryBytes { shrinkBuffers(of: channel) }
         // Where TLS is required the limits apply after the handshake, which tells peers from clients.
         let isRefused = certificates?.mode != .require && !admit(connection)
@@ -92,6 +98,20 @@ package final class ConnectionGate: Sendable {
     /// The memory that an idle connection holds: its channel and handlers, and for HTTP also Hummingbird's task.
     private func stateBytes(on listener: Advertised.Listener) -> Int {
         (listener == .http ? 16 << 10 : 8 << 10) + (certificates == nil ? 0 : Self.tlsBytes)
+    }
+
+    /// Lets the kernel close the connection of a client whose machine has vanished. By default, it would wait for two
+    /// hours.
+    private static func probeWhenIdle(_ channel: any Channel) {
+        guard let options = channel.syncOptions, channel.parent != nil || channel is SocketChannel else { return }
+        // An option fails only on a channel that is closed already.
+        try? options.setOption(.socketOption(.so_keepalive), value: 1)
+        for (name, value) in [
+            (TCP_KEEPIDLE, keepAliveSeconds), (TCP_KEEPINTVL, keepAliveSeconds / keepAliveProbes),
+            (TCP_KEEPCNT, keepAliveProbes),
+        ] {
+            try? options.setOption(.tcpOption(.init(rawValue: name)), value: .init(value))
+        }
     }
 
     /// Bounds what a connection holds outside of the budgets. Linux would grow its socket's buffers to megabytes, and
