@@ -26,6 +26,8 @@ struct ServerSpace: Hashable, Sendable {
         func field(_ name: String) -> Double? {
             lines.first { $0.hasPrefix(name + ":") }.flatMap { Double($0.dropFirst(name.count + 1)) }
         }
+        // Memory does not limit the keys of a Strata node.
+        guard field("keys_on_disk") != 1 else { return nil }
         let limits = [field("maxmemory"), field("total_system_memory")].compactMap(\.self).filter { $0 > 0 }
         guard let limit = limits.min(), let used = field("used_memory") else { return nil }
         return ServerSpace(.memory, free: limit - used, of: limit)

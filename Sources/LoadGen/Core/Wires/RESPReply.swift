@@ -6,7 +6,7 @@ package struct RESPReply {
     package enum Kind: Hashable {
         /// `+OK`
         case status
-        /// `-TRYAGAIN …`: certainly not applied, ask again.
+        /// `-TRYAGAIN …` or `-LOADING …`: certainly not applied, ask again.
         case tryAgain
         /// `-UNKNOWN …`: the write may have been applied.
         case unknown
@@ -125,7 +125,7 @@ enum RESPParser {
     }
 
     private static func errorKind(_ line: UnsafeRawBufferPointer) -> RESPReply.Kind {
-        if starts(line, with: "TRYAGAIN") { return .tryAgain }
+        if starts(line, with: "TRYAGAIN") || starts(line, with: "LOADING") { return .tryAgain }
         if starts(line, with: "UNKNOWN") { return .unknown }
         return .error
     }
