@@ -165,7 +165,10 @@ private final class Listener {
         let leader = cluster.leader(of: .keyValue)
         (metrics, layer) = (leader.metrics, leader.makeRequestLayer())
         let status = NodeStatusReader(node: leader.node, cluster: cluster.formed, member: leader.member)
-        information = RESPInformation(node: status, metrics: metrics, connectionsMax: RESPLimits.connectionsMax)
+        // Under valgrind, the machine's speed would decide which commands are slow.
+        information = RESPInformation(
+            node: status, metrics: metrics, connectionsMax: RESPLimits.connectionsMax,
+            slowLog: RESPSlowLog(thresholdNanoseconds: .max))
         (operations, scripts) = (RESPOperations(metrics), ScriptEngine(executor: leader.chores))
     }
 

@@ -60,9 +60,9 @@ struct NodeStack {
         ) { fatal.fail(.refused($0)) }
         let resp = configuration.resp.map { address in
             let listener = RESPListener(
-                address: address, layer: layer, status: gate, group: Self.respLoops,
-                requests: metrics.requests, diagnostics: runtime.inbox.diagnostics, connections: connections,
-                authenticator: authenticator, logger: logger)
+                address: address, layer: layer, status: gate, outlook: gate.outlook(of: configuration, memory: memory),
+                group: Self.respLoops, requests: metrics.requests, diagnostics: runtime.inbox.diagnostics,
+                connections: connections, authenticator: authenticator, logger: logger)
             return LateListener(delay: isRejoining ? LateListener.standardDelay : .zero) {
                 try await listener.run(listening: $0)
             }

@@ -22,6 +22,7 @@ package struct HandoverService: Service {
 
     package func run() async throws {
         try? await gracefulShutdown()
+        gate.noteStop()
         guard !Task.isCancelled, gate.current != nil else { return }
         let isComplete = await runtime.handOver()
         if isComplete {

@@ -16,6 +16,7 @@ package final class ServiceGate: Sendable {
     private let services: AtomicLazyReference<NodeServices> = AtomicLazyReference()
     /// Whether the node checks credentials. It is then not ready before it knows the users.
     private let needsUsers: Bool
+    private let hasStopSignal: Atomic<Bool> = Atomic(false)
 
     package init(directory: PeerDirectory, needsUsers: Bool = false) {
         self.needsUsers = needsUsers
@@ -26,6 +27,11 @@ package final class ServiceGate: Sendable {
         assert(current == nil, "a node starts once, and handles keep its services")
         _ = services.storeIfNil(started)
     }
+
+    /// From now on, the node invites no more clients. It still serves those that come.
+    func noteStop() { hasStopSignal.store(true, ordering: .relaxed) }
+
+    var isStopping: Bool { hasStopSignal.load(ordering: .relaxed) }
 
     /// Nil until the node runs.
     package var current: NodeServices? { services.load() }

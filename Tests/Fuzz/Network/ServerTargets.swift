@@ -137,7 +137,7 @@ private func parse(_ chunks: [[UInt8]]) -> (commands: [[[UInt8]]], error: RESPPr
         do throws(RESPProtocolError) {
             while try parser.parse() {
                 commands.append((0..<parser.argumentCount).map { parser.argument($0) })
-                _ = RESPRequest(parser)
+                _ = RESPRequest(parser, row: parser.withArgument(0, RESPCommand.row))
                 parser.consume()
             }
         } catch {

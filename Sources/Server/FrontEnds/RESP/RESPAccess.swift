@@ -84,9 +84,14 @@ struct RESPAccess {
         // The request layer counts the plans that reach the store.
         case .plan(let plan) where plan.needsStore: return
         case .scan, .between, .transaction(.exec), .transaction(.watch): return try caller.requireAuthenticated()
-        case .info: try caller.require(.read, .cluster)
+        case .info, .node(.slowLog(.count)): try caller.require(.read, .cluster)
         // They concern the scripts of all users.
         case .scriptControl(.flush), .scriptControl(.kill): try caller.requireAdministrator()
+        // They show or end the work of all users.
+        case .node(.listClients), .node(.killClients), .node(.slowLog): try caller.requireAdministrator()
+        // Every user must be able to find a node.
+        case .node(.role), .node(.sentinel), .node(.subscribe), .node(.unsubscribe), .node(.settings):
+            try caller.requireAuthenticated()
         case .plan, .reply, .refusal, .hello, .client, .transaction, .reset, .crossProtocol, .signIn, .script,
             .scriptControl:
             try caller.requireAuthenticated()
@@ -146,6 +151,7 @@ extension AccessRefusal {
         switch reason {
         case .unauthenticated: "NOAUTH Authentication required."
         case .denied: "NOPERM \(message)"
+        case .unavailable where self == .usersUnknown: "LOADING \(message)"
         case .limited, .unavailable: "TRYAGAIN \(message)"
         }
     }

@@ -149,6 +149,8 @@ struct RESPAnswers {
         return true
     }
 
+    func isOpen(_ tag: UInt64) -> Bool { queue.openRequest(tag) != nil }
+
     func isScript(_ tag: UInt64) -> Bool { tag != queue.next && queue.openRequest(tag)?.hasScripts == true }
 
     /// Returns the bytes to count as sent. While ``count`` is 0, a read may be answered without a place.

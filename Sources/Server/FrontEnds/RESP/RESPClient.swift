@@ -1,4 +1,5 @@
-// The state that a connection's client has set with CLIENT, HELLO and SELECT.
+// The state that a connection's client has set with CLIENT, HELLO, SELECT and SUBSCRIBE.
+import Base
 import KeyValue
 import NIOCore
 
@@ -18,7 +19,10 @@ final class RESPClient {
     /// Unique within the listener, counted from 1.
     let id: UInt64
     private(set) var database: KeyDatabase = .zero
-    private var name: [UInt8] = []
+    let connected: UInt64 = MonotonicClock.now()
+    private(set) var address: SocketAddress?
+    private(set) var subscriptions: RESPSubscriptions = RESPSubscriptions()
+    private(set) var name: [UInt8] = []
     private var libraryName: [UInt8] = []
     private var libraryVersion: [UInt8] = []
 
@@ -26,18 +30,40 @@ final class RESPClient {
         self.id = id
     }
 
+    func noteConnected(from address: SocketAddress?) { self.address = address }
+
+    func subscribe(_ kind: RESPSubscriptions.Kind, _ names: [[UInt8]], version: Int) -> RESPReply {
+        subscriptions.add(kind, names, version: version)
+    }
+
+    func unsubscribe(_ kind: RESPSubscriptions.Kind, _ names: [[UInt8]], version: Int) -> RESPReply {
+        subscriptions.remove(kind, names, version: version)
+    }
+
     func rename(to name: [UInt8]) { self.name = name }
 
-    func reset() { (name, database) = ([], .zero) }
+    func reset() { (name, database, subscriptions) = ([], .zero, RESPSubscriptions()) }
 
     /// Carries out the request when the plan is answered: at once, or as a part of EXEC.
-    func plan(_ request: RESPClientRequest, version: Int, channel: (any Channel)?) -> RESPPlan {
-        var plan = RESPPlan(steps: []) { _ in self.answer(request, version: version, channel: channel) }
+    /// - Parameter describe: gives the connection's own part of CLIENT INFO.
+    func plan(_ request: RESPClientRequest, describe: () -> RESPClientSummary) -> RESPPlan {
+        let summary = if case .info = request { describe() } else { RESPClientSummary() }
+        var plan = RESPPlan(steps: []) { _ in self.answer(request, summary) }
         plan.isBarrier = true
         return plan
     }
 
-    private func answer(_ request: RESPClientRequest, version: Int, channel: (any Channel)?) -> RESPReply {
+    /// Fills in what the client has set.
+    func completing(_ given: RESPClientSummary) -> RESPClientSummary {
+        func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
+        var summary = given
+        (summary.id, summary.name, summary.database) = (id, text(name), Int(database.rawValue))
+        (summary.libraryName, summary.libraryVersion) = (text(libraryName), text(libraryVersion))
+        (summary.channels, summary.patterns) = (subscriptions.count(of: .channel), subscriptions.count(of: .pattern))
+        return summary
+    }
+
+    private func answer(_ request: RESPClientRequest, _ summary: RESPClientSummary) -> RESPReply {
         switch request {
         case .select(let other): database = other
         case .id: return .integer(Int(truncatingIfNeeded: id))
@@ -45,18 +71,7 @@ final class RESPClient {
         case .setName(let name): self.name = name
         case .setLibraryName(let name): libraryName = name
         case .setLibraryVersion(let version): libraryVersion = version
-        case .info:
-            func text(_ bytes: [UInt8]) -> String { String(decoding: bytes, as: UTF8.self) }
-            func text(_ address: NIOCore.SocketAddress?) -> String {
-                guard let address, let ip = address.ipAddress, let port = address.port else { return "" }
-                return address.protocol == .inet6 ? "[\(ip)]:\(port)" : "\(ip):\(port)"
-            }
-            let fields = [
-                "id=\(id)", "addr=\(text(channel?.remoteAddress))", "laddr=\(text(channel?.localAddress))",
-                "name=\(text(name))", "db=\(database.rawValue)", "resp=\(version)",
-                "lib-name=\(text(libraryName))", "lib-ver=\(text(libraryVersion))",
-            ]
-            return .verbatim(Array((fields.joined(separator: " ") + "\n").utf8))
+        case .info: return .verbatim(Array(completing(summary).line.utf8))
         }
         return .ok
     }

@@ -29,7 +29,7 @@ extension RESPCommand {
         RESPCommand("readwrite", 1, "fast", .noKey, "Does nothing; every node takes writes.") { _ in .reply(.ok) },
         RESPCommand("reset", 1, "fast no_auth", .noKey, "Makes the connection like a new one.") { _ in .reset },
         RESPCommand("quit", -1, "fast no_auth", .noKey, "Closes the connection.") { _ in .reply(.goodbye) },
-        RESPCommand("client", "Names and describes the connection.", subcommands: clientRows),
+        RESPCommand("client", "Names, describes and ends connections.", subcommands: clientRows + otherClientRows),
     ]
 
     private static let clientRows: [RESPCommand] = [
@@ -132,12 +132,12 @@ extension RESPRequest {
 
 extension RESPReply {
     /// The answer to HELLO: the server's name and version, and the connection's properties.
-    static func greeting(version: Int, id: UInt64) -> RESPReply {
+    static func greeting(version: Int, id: UInt64, isMaster: Bool) -> RESPReply {
         func text(_ text: String) -> RESPReply { .bulk(Array(text.utf8)) }
         return .map([
             ("server", text("strata")), ("version", text("1.0.0")), ("proto", .integer(version)),
-            ("id", .integer(Int(truncatingIfNeeded: id))), ("mode", text("standalone")), ("role", text("master")),
-            ("modules", .array([])),
+            ("id", .integer(Int(truncatingIfNeeded: id))), ("mode", text("standalone")),
+            ("role", text(isMaster ? "master" : "replica")), ("modules", .array([])),
         ])
     }
 }

@@ -141,20 +141,11 @@ extension RESPCommand {
         },
     ]
 
-    private static let settings: [(String, String)] = [
-        ("appendonly", "yes"), ("databases", "\(KeyDatabase.all.count)"), ("maxmemory", "0"),
-        ("maxmemory-policy", "noeviction"), ("proto-max-bulk-len", "\(KeyValueLimits.valueBytesMax)"), ("save", ""),
-        ("timeout", "0"),
-    ]
-
     private static func configuration(_ parser: RESPParser) -> RESPRequest {
         guard parser.argumentCount - 2 <= RESPLimits.namesMax else { return tooManyNames("CONFIG GET") }
         let patterns = parser.arguments(from: 2)
         guard patterns.allSatisfy({ $0.count <= RESPLimits.patternBytesMax }) else { return longPattern }
-        let globs = patterns.map { KeyPattern(anyCase: $0) }
-        // A name that matches several patterns is returned once.
-        let found = settings.filter { setting in globs.contains { $0.matches(setting.0.utf8) } }
-        return .reply(.map(found.map { ($0.0, RESPReply(text: $0.1)) }))
+        return .node(.settings(patterns.map { KeyPattern(anyCase: $0) }))
     }
 }
 

@@ -76,13 +76,15 @@ final class RESPCommand: Sendable {
         Group(name: "scripting", category: "scripting", rows: scriptRows),
         Group(name: "transactions", category: "transaction", rows: transactionRows),
         Group(name: "connection", category: "connection", rows: connectionRows),
-        Group(name: "server", category: nil, rows: serverRows + [sessionRow]),
+        Group(name: "server", category: nil, rows: serverRows + nodeRows + [sessionRow]),
     ]
 
     /// Names are searched in this order, so GET and SET come first. The last rows are not commands: they detect an HTTP
     /// request.
     static let all: [RESPCommand] =
         groups.flatMap(\.rows) + ["host:", "post"].map { RESPCommand($0, -1, "", .noKey, "") { _ in .crossProtocol } }
+
+    static var getRow: Int { 0 }
 
     /// Each row's name as one number; 0 for a name that is too long for that.
     private static let packedNames: [UInt64] = all.map { Array($0.name.utf8).withUnsafeBytes(CommandName.pack) }

@@ -1,8 +1,10 @@
 // The two states that decide when a connection starts its next command, and what follows from a connection's state.
 // Nothing here changes that state.
+import Base
 import Cluster
 import FrontEndKit
 import KeyValue
+import NIOCore
 
 extension RESPConnection {
     /// The kind of the requests in flight. A read that goes through the log counts as a write.
@@ -17,7 +19,7 @@ extension RESPConnection {
         case open
         /// The command waits for earlier answers, or for the client to read them. Each pass tries it again.
         case stalled
-        /// The command waits for a sign-in or for a count of the keys, until ``resume(with:)``.
+        /// The command waits for a sign-in, a count of the keys or other event loops, until ``resume(with:)``.
         case suspended
     }
 }
@@ -45,6 +47,14 @@ extension RESPConnection {
     var mayGetAtOnce: Bool {
         answers.count == 0 && held == nil && access.isIdentified && !transaction.isOpen
             && (transaction.database ?? client.database) == .zero
+    }
+
+    var loopTime: NIODeadline { flow.channel?.eventLoop.now ?? .distantPast }
+
+    /// Whether more commands of a pipeline that has begun may come. If not, the client has paused with nothing unread.
+    var mayBeInPipeline: Bool {
+        parser.bufferedBytes > 0 || !flow.isFlushed || answers.inFlightBytes > MemoryBudget.smallBytesMax
+            || answers.next > 0 && MonotonicClock.now() - now < RESPPipeline.pauseTime.nanoseconds
     }
 
     var mayOverdraw: Bool { flow.mayOverdraw }

@@ -16,7 +16,7 @@ final class RESPConnection: StreamHandler {
     typealias OutboundIn = ByteBuffer
 
     private let requests: KeyDispatcher
-    private let information: RESPInformation
+    let information: RESPInformation
     private let scripts: ScriptEngine
     private let operations: RESPOperations
     let writeOrder: WriteOrder? = WriteOrder()
@@ -51,7 +51,14 @@ final class RESPConnection: StreamHandler {
     private var refusesUntil: NIODeadline?
 
     /// The start time of the current batch of requests, on the monotonic clock.
-    private var now: UInt64 = 0
+    private(set) var now: UInt64 = 0
+    var admission: RESPAdmission
+    private let slowNanoseconds: UInt64
+    private var stopwatch: RESPStopwatch = RESPStopwatch()
+    /// The last command's place in ``RESPCommand/all``.
+    private(set) var lastRow: Int?
+    /// The connection has subscriptions. It is noted here because each command asks.
+    private var isSubscribed: Bool = false
 
     /// - Parameter id: the connection's number, see ``RESPClient/id``.
     init(
@@ -61,6 +68,8 @@ final class RESPConnection: StreamHandler {
         flow = ConnectionFlow(RESPLimits.timeouts, gate: authenticator.connections)
         answers = RESPAnswers(in: authenticator.connections.output)
         access = RESPAccess(authenticator)
+        admission = RESPAdmission(startProblem: requests.startProblem)
+        slowNanoseconds = information.slowLog.thresholdNanoseconds
         self.operations = operations
         client = RESPClient(id: id)
         self.requests = requests
@@ -75,7 +84,10 @@ extension RESPConnection {
     /// Input reaches a pass only if one of its commands closes the channel.
     func take(_ bytes: ByteBuffer) {
         guard flow.admit(bytes), !isParsing else { return }
-        if parser.bufferedBytes == 0, isAnswered { pipeline.begin(at: answers.oldest, on: flow, in: writeOrder) }
+        if parser.bufferedBytes == 0, isAnswered {
+            pipeline.begin(at: answers.oldest, on: flow, in: writeOrder)
+            if !admission.isOpen { admission.beginPipeline(now: loopTime, startProblem: requests.startProblem) }
+        }
         parser.append(bytes)
     }
 
@@ -83,9 +95,12 @@ extension RESPConnection {
         if stage == .open {
             flow.bypassPipeline(to: self)
             flow.adoptMeter()
+            client.noteConnected(from: flow.channel?.remoteAddress)
+            followStanding()
         }
         guard stage == .flushing || stage == .closed else { return }
         if stage == .flushing { flow.write(NIOAny(ByteBuffer()), bytes: 0, isAwaited: true) }
+        if stopwatch.tag != .max { stopTiming(at: MonotonicClock.now()) }
         answers.reset()
         (held, sender) = (nil, nil)
         if !isParsing { parser = RESPParser() }
@@ -147,6 +162,7 @@ extension RESPConnection {
     @inline(never)  // Swift lends a parameter to the calls below, but would copy a property for each.
     private func startRequests(_ parser: inout RESPParser) -> Bool {
         now = MonotonicClock.now()
+        if stopwatch.tag < answers.oldest { stopTiming(at: now) }
         access.tryCertificate(of: flow)
         if refusedCount != nil { return refuseRequests(&parser) }
         if refusesUntil != nil, parser.bufferedBytes > 0, let until = refusesUntil.take(),
@@ -160,10 +176,11 @@ extension RESPConnection {
             let request: RESPRequest
             do {
                 guard try parser.parse() else { return true }
+                lastRow = parser.withArgument(0, RESPCommand.row)
                 request =
                     held.take()
                     ?? access.screen(
-                        RESPRequest(parser), bytes: parser.argumentBytes, on: flow,
+                        RESPRequest(parser, row: lastRow), bytes: parser.argumentBytes, on: flow,
                         isAlone: isAnswered && answers.oldest == pipeline.start && parser.isAtLastCommand)
             } catch {
                 reply(.fatal("ERR Protocol error: \(error.message)"))
@@ -174,9 +191,13 @@ extension RESPConnection {
             {
                 continue
             }
+            let inFlight = answers.inFlight
             guard start(request, parser) else {
                 held = held ?? request
                 return false
+            }
+            if answers.inFlight > inFlight {
+                stopwatch.start(parser, tag: answers.next - 1, isPlain: request.isPlain, now: now)
             }
             // A suspended command stays in the parser, because its outcome runs in its place.
             if intake != .suspended { parser.consume() }
@@ -209,10 +230,12 @@ extension RESPConnection {
     /// Returns false if the request has to wait for those in flight.
     private func start(_ request: RESPRequest, _ parser: RESPParser) -> Bool {
         let database = transaction.database ?? client.database
+        if isSubscribed, answersSubscriber(parser) { return true }
         if transaction.isOpen, let answer = transaction.intercept(request, parser, in: database) {
             reply(answer)
             return true
         }
+        if !admission.isOpen, request.isPlain { return refuse() }
         if phase == .writing, answers.inFlight > 0, pipeline.hasWrite(afterRead: request, answers.next, in: parser),
             let plan = request.asPlan(parser, in: database), !answers.mayInflate, plan.suitsLog(of: requests.store)
         {
@@ -230,7 +253,7 @@ extension RESPConnection {
         case .scan(let scan): return runOrQueue(scan.plan(scripts.cursors).inside(database), parser)
         case .info(let sections):
             let (port, census) = (flow.context?.channel.localAddress?.port ?? 0, requests.store?.census)
-            let plan = information.plan(sections: sections, port: port, census: census, for: access.caller)
+            let plan = information.plan(sections, port: port, isMaster: isMaster, census: census, for: access.caller)
             return runOrQueue(plan, parser, replyBytes: RESPLimits.reportBytes)
         case .transaction(let control):
             let plan = transaction.perform(control, in: database)
@@ -244,6 +267,7 @@ extension RESPConnection {
             access.signOut()
             answers.version = 2
             client.reset()
+            isSubscribed = false
             reply(.status("RESET"))
         case .crossProtocol: flow.cut()
         case .hello(let wanted):
@@ -251,11 +275,14 @@ extension RESPConnection {
             guard answers.count == 0 else { return false }
             answers.version = wanted.version ?? answers.version
             if let name = wanted.name { client.rename(to: name) }
-            reply(.greeting(version: answers.version, id: client.id))
+            reply(.greeting(version: answers.version, id: client.id, isMaster: isMaster))
         case .signIn(let credentials, let hello): signIn(credentials, hello)
         case .client(let request):
-            let plan = client.plan(request, version: answers.version, channel: flow.context?.channel)
+            let plan = client.plan(request) { summary(inputBytes: parser.bufferedBytes) }
             return runOrQueue(plan, parser, replyBytes: RESPLimits.reportBytes)
+        case .node(let request):
+            defer { isSubscribed = !client.subscriptions.isEmpty }
+            return start(request, parser)
         case .get:
             guard enter(.reading) else { return false }
             parser.withArgument(1) { get($0) }
@@ -288,7 +315,8 @@ extension RESPConnection {
     }
 
     private func getAtOnce(_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) -> Int {
-        requests.getAtOnce(keys, by: access.caller, operation: operations.keys.get, begun: now) {
+        lastRow = RESPCommand.getRow
+        return requests.getAtOnce(keys, by: access.caller, operation: operations.keys.get, begun: now) {
             answers.append(value: $0)
         }
     }
@@ -301,7 +329,7 @@ extension RESPConnection {
         if isFirst, answers.oldest == tag { _ = answers.expect(bytes: key.count) }
     }
 
-    private func runOrQueue(_ plan: RESPPlan, _ parser: RESPParser, replyBytes: Int = 0) -> Bool {
+    func runOrQueue(_ plan: RESPPlan, _ parser: RESPParser, replyBytes: Int = 0) -> Bool {
         guard transaction.isOpen else { return run(plan) }
         reply(transaction.enqueue(plan, bytes: parser.argumentBytes + replyBytes))
         return true
@@ -310,6 +338,7 @@ extension RESPConnection {
     /// Returns false if the plan has to wait for the requests in flight.
     private func run(_ plan: RESPPlan, amongWrites: Bool = false) -> Bool {
         if plan.awaitsCensus, let census = requests.store?.census { return run(plan, after: census) }
+        if !admission.isOpen, plan.needsStore || !plan.scripts.isEmpty { return refuse() }
         guard plan.scripts.isEmpty else { return runScripts(plan) }
         guard plan.needsStore else {
             reply(plan.reply(RESPPlan.Outcome()))
@@ -371,8 +400,16 @@ extension RESPConnection {
         }
     }
 
+    /// Calls `body` in a later task, and that calls ``resume(with:)``. Returns false while requests are in flight.
+    func suspend(_ body: @escaping (any EventLoop) -> Void) -> Bool {
+        guard answers.inFlight == 0, let loop = flow.channel?.eventLoop else { return false }
+        intake = .suspended
+        loop.assumeIsolated().execute { body(loop) }
+        return true
+    }
+
     /// Runs `request` in the place of the suspended command.
-    private func resume(with request: RESPRequest) {
+    func resume(with request: RESPRequest) {
         guard flow.stage == .open, refusedCount == nil else { return }
         assert(intake == .suspended, "a command is resumed once")
         (held, intake) = (request, .stalled)
@@ -401,7 +438,7 @@ extension RESPConnection {
     }
 
     /// Answers without asking the store.
-    private func reply(_ answer: RESPReply) {
+    func reply(_ answer: RESPReply) {
         let (outcome, end) = (answer.isError ? RequestOutcome.rejected : .ok, MonotonicClock.now())
         operations.other.record(since: now, outcome, now: end)
         operations.other.recordSpan(since: now, outcome, now: end)
@@ -414,13 +451,13 @@ extension RESPConnection {
 
 extension RESPConnection: KeyClient {
     func capacity(for tag: UInt64) -> AnswerCapacity {
-        guard flow.takesAnswers else { return .gone }
+        guard flow.takesAnswers, !admission.hasGivenUp else { return .gone }
         guard flow.isWritable, answers.hasCapacity else { return .full }
         return tag == answers.oldest ? .free : .behind
     }
 
     func accept(_ answer: KeyAnswer, to tag: UInt64) -> Int {
-        guard flow.takesAnswers else { return 0 }
+        guard flow.takesAnswers, !admission.hasGivenUp else { return 0 }
         hasNewAnswers = true
         var isLone = false
         switch answer {
@@ -432,6 +469,11 @@ extension RESPConnection: KeyClient {
             refusesUntil = flow.channel.map { $0.eventLoop.now + RESPLimits.scriptFallbackTime }
         }
         return answers.accept(answer, to: tag, isLoneScript: isLone)
+    }
+
+    private func stopTiming(at end: UInt64) {
+        let nanoseconds = stopwatch.stop(now: end)
+        if nanoseconds >= slowNanoseconds { noteSlow(stopwatch.head, nanoseconds: nanoseconds) }
     }
 
     func sendAnswers() {

@@ -42,6 +42,10 @@ enum RESPLimits {
     static let matchStepsMax: Int = 32 << 20
     /// The bytes that INFO or CLIENT counts in the queue of MULTI, because EXEC builds all their replies at once.
     static let reportBytes: Int = 16 << 10
+    /// The same for SLOWLOG.
+    static let slowLogBytes: Int = 256 << 10
+    /// How long CLIENT LIST and CLIENT KILL wait for the other event loops. After that they answer with an error.
+    static let visitTimeMax: TimeAmount = .seconds(5)
     /// How long INFO waits for a new count of the keys. After that it shows the previous count.
     static let censusMillisecondsMax: Int64 = 250
     /// A listener remembers at least this many unused cursors of SCAN, or `cursorBytesMax` bytes of their keys. A

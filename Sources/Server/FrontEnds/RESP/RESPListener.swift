@@ -10,6 +10,7 @@ package struct RESPListener: Sendable {
     private let address: ListenAddress
     private let layer: RequestLayer
     private let status: any NodeStatusService
+    private let outlook: NodeOutlook
     private let group: SocketLoopGroup
     private let requests: RequestMetrics
     private let diagnostics: Diagnostics
@@ -18,13 +19,14 @@ package struct RESPListener: Sendable {
     private let logger: Logger
 
     package init(
-        address: ListenAddress, layer: RequestLayer, status: any NodeStatusService, group: SocketLoopGroup,
-        requests: RequestMetrics, diagnostics: Diagnostics, connections: ConnectionGate = ConnectionGate(),
-        authenticator: Authenticator, logger: Logger
+        address: ListenAddress, layer: RequestLayer, status: any NodeStatusService, outlook: NodeOutlook,
+        group: SocketLoopGroup, requests: RequestMetrics, diagnostics: Diagnostics,
+        connections: ConnectionGate = ConnectionGate(), authenticator: Authenticator, logger: Logger
     ) {
         self.address = address
         self.layer = layer
         self.status = status
+        self.outlook = outlook
         self.group = group
         self.requests = requests
         self.diagnostics = diagnostics
@@ -36,7 +38,7 @@ package struct RESPListener: Sendable {
     /// - Parameter listening: called once the port is bound.
     package func run(listening: () -> Void) async throws {
         let server = try await RESPServer.start(
-            host: address.host, port: address.port, group: group, layer: layer, status: status,
+            host: address.host, port: address.port, group: group, layer: layer, status: status, outlook: outlook,
             requests: requests, diagnostics: diagnostics, gate: connections, authenticator: authenticator)
         logger.info("RESP is listening", metadata: ["port": "\(server.port)"])
         listening()

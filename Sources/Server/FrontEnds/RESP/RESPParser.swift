@@ -147,6 +147,13 @@ struct RESPParser {
         }
     }
 
+    /// Copies as much of the parsed command as fits, in the form in which it was sent. Returns the bytes copied.
+    func copyCommand(into space: UnsafeMutableRawBufferPointer) -> Int {
+        let count = min(space.count, progress.offset)
+        buffer.withUnsafeReadableBytes { space.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<count])) }
+        return count
+    }
+
     /// Whether nothing is buffered behind the parsed command.
     var isAtLastCommand: Bool { buffer.readableBytes == progress.offset }
 

@@ -34,6 +34,7 @@ enum RESPRequest {
     indirect case signIn(Credentials, RESPHello?)
     /// CLIENT: about the connection itself.
     indirect case client(RESPClientRequest)
+    indirect case node(RESPNodeRequest)
     /// The names are in lower case.
     case info(sections: [String])
     indirect case transaction(RESPTransaction.Control)
@@ -52,11 +53,20 @@ struct RESPPut {
 
 extension RESPRequest {
     /// Interprets the command that `parser` has just parsed.
-    init(_ parser: RESPParser) {
-        if let row = parser.withArgument(0, RESPCommand.row) {
+    /// - Parameter row: the place of its name in ``RESPCommand/all``, if it has one.
+    init(_ parser: RESPParser, row: Int?) {
+        if let row {
             self = RESPCommand.all[row].request(parser)
         } else {
             self = .refusal(RESPUnknownCommand.reply(parser))
+        }
+    }
+
+    /// Whether the request may reach the store without a plan.
+    var isPlain: Bool {
+        switch self {
+        case .get, .put, .steps, .change: true
+        default: false
         }
     }
 

@@ -16,11 +16,14 @@ final class RESPServer: Sendable {
     private let listener: any Channel
     private let connections: OpenConnections
     private let scripts: ScriptEngine
+    private let checks: RepeatedTask
 
-    private init(listener: any Channel, connections: OpenConnections, scripts: ScriptEngine) {
+    private init(listener: any Channel, information: RESPInformation, scripts: ScriptEngine) {
         self.scripts = scripts
         self.listener = listener
-        self.connections = connections
+        connections = information.connections
+        let (loop, period) = (listener.eventLoop, RESPFailover.checkPeriod)
+        checks = loop.scheduleRepeatedTask(initialDelay: period, delay: period) { _ in information.checkNode(on: loop) }
     }
 
     /// The bound port; useful when port 0 was requested.
@@ -33,15 +36,15 @@ final class RESPServer: Sendable {
     /// - Throws: `CommandError` with a message that names the address, when it can't be bound.
     static func start(
         host: String, port: Int, group: SocketLoopGroup, layer: RequestLayer,
-        status: any NodeStatusService, connectionsMax: Int = RESPLimits.connectionsMax,
-        requests: RequestMetrics = RequestMetrics(),
+        status: any NodeStatusService, outlook: NodeOutlook = NodeOutlook(),
+        connectionsMax: Int = RESPLimits.connectionsMax, requests: RequestMetrics = RequestMetrics(),
         diagnostics: Diagnostics = Diagnostics(), gate: ConnectionGate = ConnectionGate(),
         authenticator: Authenticator
     ) async throws -> RESPServer {
-        let connections = OpenConnections(countMax: connectionsMax)
         let operations = RESPOperations(requests)
         let information = RESPInformation(
-            node: status, metrics: requests, connectionsMax: connectionsMax)
+            node: status, metrics: requests, connectionsMax: connectionsMax, outlook: outlook)
+        let connections = information.connections
         let scripts = ScriptEngine(cursors: RESPCursors(memory: gate.memory), memory: gate.memory)
         let setUp: ListeningChannel.SetUp = { channel in
             let options = channel.syncOptions
@@ -64,7 +67,7 @@ final class RESPServer: Sendable {
         do {
             let listener = try await ListeningChannel.bind(
                 host: host, port: port, on: group, name: "RESP", diagnostics: diagnostics, setUp: setUp)
-            return RESPServer(listener: listener, connections: connections, scripts: scripts)
+            return RESPServer(listener: listener, information: information, scripts: scripts)
         } catch {
             throw ListenAddress(host: host, port: port).unusable(by: "RESP", because: error, option: "--resp")
         }
@@ -82,6 +85,7 @@ final class RESPServer: Sendable {
         end.completeWithTask { await self.closeChannels() }
         try? await end.futureResult.get()
         deadline.cancel()
+        checks.cancel()
         scripts.stop()
     }
 

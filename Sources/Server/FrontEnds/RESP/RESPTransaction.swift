@@ -45,6 +45,7 @@ final class RESPTransaction {
 
     /// The database of the commands that are queued from here on, if one of them has selected it.
     var database: KeyDatabase? { queue.database }
+    var queuedCount: Int { queue.plans.count }
     var queuedBytes: Int { queue.bytes }
     /// The approximate memory of the queued commands and the watched keys. Each has a plan or a comparison beside its
     /// bytes.
@@ -61,10 +62,11 @@ final class RESPTransaction {
         case .client(.select(let other)):
             queue.database = other
             return nil
+        case .node(.role), .node(.settings), .node(.slowLog): return nil
         case .scan, .info, .client, .reset, .crossProtocol, .scriptControl: return nil
         case .script(let call): return enqueue(RESPPlan(call, in: database), bytes: parser.argumentBytes)
         case .get, .read, .put, .steps, .change, .plan, .between, .hello, .signIn, .transaction(.multi),
-            .transaction(.watch):
+            .transaction(.watch), .node:
             guard let plan = request.asPlan(parser, in: database), plan.session == nil else {
                 return refuse(.error("ERR Command '\(parser.text(0).lowercased())' not allowed inside a transaction"))
             }

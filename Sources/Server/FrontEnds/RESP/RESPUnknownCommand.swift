@@ -49,12 +49,12 @@ enum RESPUnknownCommand {
         ("Strata has no functions; use EVAL", "fcall fcall_ro function"),
         (
             "Strata has no pub/sub; use a topic, or watch keys over HTTP",
-            "psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe"
+            "psubscribe publish pubsub spublish ssubscribe subscribe sunsubscribe"
         ),
         ("Strata can't swap databases; MOVE their keys", "swapdb"),
         (
             "Strata replicates every write to a majority before it answers; see `Server cluster`",
-            "failover psync replconf replicaof sentinel slaveof sync wait waitaof"
+            "failover psync replconf replicaof slaveof sync wait waitaof"
         ),
         (
             "Strata saves its data by itself, in its own format; see `Server backup`",
@@ -62,7 +62,7 @@ enum RESPUnknownCommand {
         ),
         (
             "Strata lacks this command of Redis",
-            "acl commandlog debug latency lcs lolwut memory module monitor msetex object role shutdown slowlog"
+            "acl commandlog debug latency lcs lolwut memory module monitor msetex object shutdown"
         ),
     ]
 

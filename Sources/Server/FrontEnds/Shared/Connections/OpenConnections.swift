@@ -1,4 +1,4 @@
-// Tracks a listener's open connections, so that a stopping node can end them.
+// Tracks a listener's open connections, so that a stopping node can end them, and an operator can list them.
 package import NIOCore
 import Synchronization
 
@@ -25,6 +25,8 @@ package final class OpenConnections: Sendable {
         if isAdmitted { channel.closeFuture.whenComplete { [self] _ in state.withLock { $0.channels[id] = nil } } }
         return isAdmitted
     }
+
+    package var channels: [any Channel] { state.withLock { Array($0.channels.values) } }
 
     /// Returns a number that no other connection of this listener has.
     package func nextID() -> UInt64 { newestID.wrappingAdd(1, ordering: .relaxed).newValue }

@@ -12,7 +12,7 @@
 // values may wait for memory first (see ``LargeWrites``).
 import AccessControl
 import Base
-import Cluster
+package import Cluster
 package import KeyValue
 import NIOCore
 
@@ -64,6 +64,9 @@ package final class KeyDispatcher {
 
     /// Nil until the node has started.
     package var store: (any KeyValueBatchService)? { reads?.store ?? (try? findStore().get()) }
+
+    /// Why there is no ``store`` yet.
+    package var startProblem: RequestError? { if case .failure(let error) = findStore() { error } else { nil } }
 
     /// Returns a function that any thread may call to run `body` on this loop. Calls close in time share one wake-up.
     package func callback<Value: Sendable>(_ body: @escaping (Value) -> Void) -> @Sendable (Value) -> Void {

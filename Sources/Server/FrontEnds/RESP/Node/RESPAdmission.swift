@@ -1,0 +1,73 @@
+// Whether a connection's commands may reach the store, and the error that they get otherwise. Libraries send a whole
+// pipeline again after `LOADING`, after `READONLY` and after the end of the connection. So those must never come in a
+// pipeline of which another command may have been applied.
+import Cluster
+import NIOCore
+
+/// The state of one connection.
+struct RESPAdmission {
+    private enum Refusal {
+        /// The node was starting when the pipeline began.
+        case loading(RequestError)
+        /// The node can't serve, and the client has other nodes. The next command on keys ends the connection.
+        case dismissed
+        /// The same, but the rest of a pipeline must be answered first. The times are those of its refusals.
+        case endingPipeline(first: NIODeadline, last: NIODeadline)
+    }
+
+    /// A client that never pauses is sent away this long after its pipeline was broken off.
+    static let pipelineTimeMax: TimeAmount = .milliseconds(500)
+
+    private var refusal: Refusal?
+    /// Whether `refusal` is nil. Each command asks, and a look at the enum would copy it.
+    private(set) var isOpen: Bool = true
+    /// The connection has answered its requests without the store, and must ignore the store's answers. It never
+    /// starts another request.
+    private(set) var hasGivenUp: Bool = false
+
+    init(startProblem: RequestError?) { set(startProblem.map { .loading($0) }) }
+
+    private mutating func set(_ new: Refusal?) { (refusal, isOpen) = (new, new == nil) }
+
+    var isDismissed: Bool {
+        switch refusal {
+        case .dismissed, .endingPipeline: true
+        case .loading, nil: false
+        }
+    }
+
+    /// Call it when input arrives although all requests are answered.
+    mutating func beginPipeline(now: NIODeadline, startProblem: RequestError?) {
+        switch refusal {
+        case .loading: set(startProblem.map { .loading($0) })
+        case .endingPipeline(let first, let last):
+            if now - last >= RESPPipeline.pauseTime || now - first >= Self.pipelineTimeMax { set(.dismissed) }
+        case .dismissed, nil: break
+        }
+    }
+
+    /// - Parameter isInPipeline: more commands of a pipeline that has begun may come.
+    mutating func dismiss(now: NIODeadline, isInPipeline: Bool) {
+        set(isInPipeline ? .endingPipeline(first: now, last: now) : .dismissed)
+    }
+
+    mutating func noteGivenUp() { hasGivenUp = true }
+
+    /// Call it when the node serves again.
+    mutating func readmit() {
+        if case .dismissed = refusal, !hasGivenUp { set(nil) }
+    }
+
+    /// The answer to a command that needs the store, unless ``isOpen``.
+    mutating func refuse(now: NIODeadline) -> RESPReply {
+        switch refusal {
+        case .loading(let problem): return .error("LOADING \(problem)")
+        case .endingPipeline(let first, _):
+            set(.endingPipeline(first: first, last: now))
+            return RESPReply(failure: .unavailable("this node can't serve; ask another one"))
+        case .dismissed, nil:
+            assert(!isOpen, "an admitted command is not refused")
+            return .fatal("READONLY this node can't serve, and nothing was written; ask another node")
+        }
+    }
+}
