@@ -7,6 +7,7 @@
 | waiting  | the loop that waits for a condition                    |
 | checks   | `Part`, which counts cases, and the main loop          |
 | resp     | a connection that speaks Redis's protocol              |
+| relay    | a relay that cuts a node off from its peers            |
 | packages | other people's programs and Python clients             |
 """
 from .checks import Part

@@ -1,14 +1,11 @@
 """A member that hears nothing from the others ends the streams that need a leader, and keeps its connections."""
 import contextlib
 import queue
-import select
-import socket
-import socketserver
-import threading
 from collections.abc import Iterator
 
 import grpc
-from harness import HOST, WAIT_SECONDS, Node, Part, free_port, wait
+from harness import WAIT_SECONDS, Part, wait
+from harness.relay import Relay
 from security_checks.clients import RPC, UNAVAILABLE, Caller
 
 from . import servers
@@ -17,27 +14,6 @@ from .etcdctl import Etcdctl
 from .servers import Plan
 
 PLAIN: Caller = Caller(is_plain=True)
-
-
-class Relay(socketserver.ThreadingTCPServer):
-    """Stands before a node's peer port. Once it is cut, it drops all bytes."""
-
-    daemon_threads = True
-
-    def __init__(self, node: Node) -> None:
-        super().__init__((HOST, free_port()), socketserver.BaseRequestHandler)
-        self.node, self.is_cut = node, False
-        node.flags += ["--advertise", f"{node.address('grpc')},peers={HOST}:{self.server_address[1]}"]
-        threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
-
-    def finish_request(self, request: socket.socket, _: object) -> None:
-        with contextlib.suppress(OSError), socket.create_connection((HOST, self.node.ports["peers"])) as target:
-            other = {request: target, target: request}
-            for side in other:
-                side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            while data := (side := select.select(other, [], [])[0][0]).recv(65536):
-                if not self.is_cut:
-                    other[side].sendall(data)
 
 
 @contextlib.contextmanager
