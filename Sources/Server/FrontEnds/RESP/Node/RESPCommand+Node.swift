@@ -48,17 +48,21 @@ extension RESPCommand {
         sentinelRow("primary", "The same as MASTER.", .master),
         sentinelRow("masters", "Lists this node if it serves.", .masters),
         sentinelRow("primaries", "The same as MASTERS.", .masters),
-        sentinelRow("replicas", "Lists nothing; every node takes writes.", .others),
-        sentinelRow("slaves", "The same as REPLICAS.", .others),
-        sentinelRow("sentinels", "Lists nothing; give the client all nodes.", .others),
+        sentinelRow("replicas", "Lists nothing; every node takes writes.", nil),
+        sentinelRow("slaves", "The same as REPLICAS.", nil),
+        sentinelRow("sentinels", "Lists nothing; give the client all nodes.", nil),
     ]
 
-    private static func sentinelRow(_ name: String, _ summary: String, _ question: RESPSentinel.Question) -> RESPCommand
+    /// - Parameter question: nil for a list of other nodes. A node does not know where they listen for RESP.
+    private static func sentinelRow(_ name: String, _ summary: String, _ question: RESPSentinel.Question?)
+        -> RESPCommand
     {
         RESPCommand("sentinel|" + name, question == .masters ? 2 : 3, apart, .noKey, summary) { parser in
-            if question == .masters || parser.text(2) == RESPFailover.masterName { return .node(.sentinel(question)) }
-            let unknown = "ERR No such master with that name; ask for '\(RESPFailover.masterName)'"
-            return .reply(question == .address ? .nullArray : .error(unknown))
+            guard question == .masters || parser.text(2) == RESPFailover.masterName else {
+                let unknown = "ERR No such master with that name; ask for '\(RESPFailover.masterName)'"
+                return .reply(question == .address ? .nullArray : .error(unknown))
+            }
+            return question.map { .node(.sentinel($0)) } ?? .reply(.array([]))
         }
     }
 

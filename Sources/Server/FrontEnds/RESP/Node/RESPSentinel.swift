@@ -6,8 +6,6 @@ import ServerConfig
 struct RESPSentinel {
     enum Question {
         case address, master, masters
-        /// The replicas, or the other Sentinels. A node does not know where the others listen for RESP.
-        case others
     }
 
     let address: ListenAddress
@@ -19,7 +17,6 @@ struct RESPSentinel {
         case .address: .array([RESPReply(text: address.host), RESPReply(text: "\(address.port)")])
         case .master: description
         case .masters: .array([description])
-        case .others: .array([])
         }
     }
 
@@ -28,7 +25,7 @@ struct RESPSentinel {
         switch question {
         case .address: .nullArray
         case .master: .error("MASTERDOWN \(problem); ask another node")
-        case .masters, .others: .array([])
+        case .masters: .array([])
         }
     }
 
