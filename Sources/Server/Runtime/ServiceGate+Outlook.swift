@@ -1,4 +1,4 @@
-// Gathers what Redis's clients and tools ask about a node, from sources that never block.
+// Collects what Redis's clients and tools ask about a node, from sources that never block.
 package import Cluster
 import Foundation
 package import FrontEndKit
