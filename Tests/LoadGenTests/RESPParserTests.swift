@@ -22,6 +22,7 @@ import Testing
         ("+OK\r\n", RESPReply.Kind.status, "OK"),
         ("-ERR no\r\n", .error, "ERR no"),
         ("-TRYAGAIN no leader\r\n", .tryAgain, "TRYAGAIN no leader"),
+        ("-LOADING starting\r\n", .tryAgain, "LOADING starting"),
         ("-UNKNOWN lost\r\n", .unknown, "UNKNOWN lost"),
         (":42\r\n", .integer, "42"),
         ("$5\r\nhe\r\no\r\n", .bulk, "he\r\no"),

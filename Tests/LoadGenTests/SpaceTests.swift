@@ -15,6 +15,7 @@ import Testing
         #expect(ServerSpace.ofRedis(text + "maxmemory:1000\r\n") == ServerSpace(.memory, free: 700, of: 1000))
         #expect(ServerSpace.ofRedis(text + "maxmemory:0\r\n")?.freeBytes == 4700)
         #expect(ServerSpace.ofRedis(text + "maxmemory:200\r\n")?.freeBytes == 0)
+        #expect(ServerSpace.ofRedis(text + "maxmemory:1000\r\nkeys_on_disk:1\r\n") == nil)
         for wrong in ["OK", "used_memory:nan\r\nmaxmemory:9", "used_memory:1\r\nmaxmemory:1e30"] {
             #expect(ServerSpace.ofRedis(wrong) == nil)
         }

@@ -91,8 +91,8 @@ class Curl(Request):
 
 def resp_verdict(text, otherwise):
     for pattern, verdict in (("TRYAGAIN.*(--limit|too many)|max number of clients", LIMITED),
-                             ("TRYAGAIN|UNKNOWN|CLUSTERDOWN", UNAVAILABLE), ("NOAUTH|WRONGPASS", UNAUTHENTICATED),
-                             ("NOPERM", DENIED), (r"\(error\)|^-", INVALID),
+                             ("TRYAGAIN|UNKNOWN|CLUSTERDOWN|LOADING", UNAVAILABLE),
+                             ("NOAUTH|WRONGPASS", UNAUTHENTICATED), ("NOPERM", DENIED), (r"\(error\)|^-", INVALID),
                              ("^Error: |I/O error|SSL_connect failed", CLOSED)):
         if re.search(pattern, text):
             return verdict

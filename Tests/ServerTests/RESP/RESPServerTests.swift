@@ -284,7 +284,8 @@ import Testing
             let answer = try await exchange(
                 "CLIENT SETNAME app\r\nCLIENT SETINFO LIB-NAME lib\r\nCLIENT INFO\r\n", port: port)
             #expect(answer.contains("id=1 addr=127.0.0.1:"))
-            #expect(answer.contains(" laddr=127.0.0.1:\(port) name=app db=0 resp=2 lib-name=lib lib-ver=\n"))
+            #expect(answer.contains(" laddr=127.0.0.1:\(port) name=app age="))
+            #expect(answer.contains(" cmd=client user=default resp=2 lib-name=lib lib-ver= tot-cmds=2\n"))
         }
     }
 

@@ -51,13 +51,17 @@ import Testing
         let steps = [
             ("HELLO 3", "-NOAUTH"), ("AUTH ada guess", "-WRONGPASS"), ("SET a/0 x", "-NOAUTH"),
             ("AUTH ada secret", "+OK"), ("SET a/1 x", "+OK"), ("DEL a/1 b", "-NOPERM"), ("INFO", "-NOPERM"),
+            ("CLIENT LIST", "-NOPERM"), ("CLIENT KILL ID 9", "-NOPERM"), ("SLOWLOG GET", "-NOPERM"),
+            ("SLOWLOG RESET", "-NOPERM"), ("SENTINEL replicas strata", "*0"),
             ("SESSION CLOSE \(1 << 50)", "-ERR"), ("AUTH root secret", "+OK"), ("SET b x", "+OK"),
+            ("CLIENT KILL ID 9", ":0"), ("SLOWLOG RESET", "+OK"),
             ("AUTH \(users.token.text)", "+OK"), ("GET b", "-NOPERM"),
             // The fake store answers -ERR to a transaction that the caller is allowed.
             ("SCAN 0 MATCH a/*", "-ERR"), ("SCAN 0 MATCH a*", "-NOPERM"), ("KEYS *", "-NOPERM"), ("FLUSHDB", "-NOPERM"),
             ("SETEX b 9 x", "-NOPERM"), ("COPY b a/1", "-NOPERM"), ("MULTI", "+OK"), ("SET a/2 x", "+QUEUED"),
             ("GET b", "+QUEUED"), ("EXEC", "-NOPERM"), ("MULTI", "+OK"), ("INFO", "-NOPERM"), ("EXEC", "-EXECABORT"),
             ("WATCH b", "-NOPERM"), ("RESET", "+RESET"), ("GET a/1", "-NOAUTH"), ("MULTI", "-NOAUTH"),
+            ("SENTINEL masters", "-NOAUTH"),
         ]
         let client = try LoopbackClient(port: server.port)
         try await client.send(steps.map { $0.0 + "\r\n" }.joined())
