@@ -31,7 +31,7 @@ def parts(programs: str) -> dict[str, list[Job]]:
                 rm -rf .build/test-results
                 {folder}/LoadGen --quick --results .build/test-results
                 promtool check metrics <.build/test-results/latest.prom"""),
-            check("etcd", programs, "--timed only", lane=Lane.ALONE)],
+            *(check(name, programs, "--timed only", lane=Lane.ALONE) for name in ("etcd", "redis"))],
         "growth": [Job("growth", Lane.ALONE, f"Scripts/growth {folder}")],
         # It compares the latencies of two runs.
         "memory": [check("memory", programs, "", lane=Lane.ALONE)],
@@ -42,7 +42,7 @@ def parts(programs: str) -> dict[str, list[Job]]:
         "resizing": [check("resizing", programs, "--benchmark", lane=Lane.ALONE)],
         "applications": checks("applications", places=2),
         "transactions": checks("exactly-once"),
-        "redis": checks("redis"),
+        "redis": checks("redis --timed skip"),
         "etcd": checks("etcd --timed skip") + checks("etcd-move", "kubernetes", places=2),
         "security": checks("security --full"),
         "leaks": checks("leaks"),
