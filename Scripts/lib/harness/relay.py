@@ -1,5 +1,6 @@
 """Cuts a node off from its peers without root."""
 import contextlib
+import functools
 import os
 import pathlib
 import select
@@ -25,13 +26,14 @@ class Relay(socketserver.ThreadingTCPServer):
         threading.Thread(target=self.serve_forever, args=[0.05], daemon=True).start()
 
     def finish_request(self, request: Any, source: Any) -> None:
+        # The search is slow, and nodes lengthen their timeouts after a slow answer. So it waits for the cut.
+        is_from = functools.cache(lambda node: _has_port(node, source[1]))
         with contextlib.suppress(OSError), socket.create_connection((HOST, self.node.ports["peers"])) as target:
-            sender = next((peer for peer in self.node.peers if _has_port(peer, source[1])), self.node)
             other = {request: target, target: request}
             for side in other:
                 side.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := (side := select.select(other, [], [])[0][0]).recv(65536):
-                if not self.is_cut and sender is not self.ignored:
+                if not self.is_cut and not (self.ignored and is_from(self.ignored)):
                     other[side].sendall(data)
 
 
