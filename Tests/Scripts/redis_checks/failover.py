@@ -13,7 +13,7 @@ from typing import Any, NamedTuple
 
 import django_redis.cache
 import redis
-from harness import HOST, PASSWORD, WAIT_SECONDS, Cluster, Node, Part, wait
+from harness import HOST, PASSWORD, WAIT_SECONDS, Cluster, Failure, Node, Part, wait
 from harness.relay import Relay
 
 from . import go_redis, servers
@@ -31,11 +31,8 @@ class Round(NamedTuple):
     meets_go_redis: bool
 
 
-ROUNDS: list[Round] = [
-    *(Round(fault, leads, True) for fault in ("killed", "cut off") for leads in (True, False)),
-    Round("killed", True, False), Round("cut off", True, False),
-    # SeaweedFS would wait for its own node for 30 s.
-    Round("frozen", True, False), Round("frozen", False, False)]
+ROUNDS: list[Round] = [Round(fault, *meets) for fault in ("killed", "cut off", "frozen")
+                       for meets in ((True, True), (False, True), (True, False))]
 
 
 class Writer(threading.Thread):
@@ -77,7 +74,7 @@ class Scene(NamedTuple):
     relays: list[Relay]
     # The options of redis-py for TLS and the user.
     access: dict[str, Any]
-    go_put: Callable[[bytes, bytes], None]
+    go_call: Callable[[str], str]
 
 
 def failover(part: Part) -> None:
@@ -100,10 +97,11 @@ def _run(part: Part, is_secure: bool) -> None:
         if is_secure:
             cluster.add_user(USER, ["read:key:*", "write:key:*"], password=PASSWORD)
             access = {"username": USER, "password": PASSWORD, "ssl": True, "ssl_ca_certs": str(cluster.authority)}
-        go_put = stack.enter_context(go_redis.writer(cluster, USER if is_secure else None))
+        go_access = [str(cluster.authority), USER, PASSWORD] if is_secure else []
+        go_call = stack.enter_context(go_redis.client(cluster, *go_access))
         pauses: dict[str, dict[str, float]] = {}
         for number, turn in enumerate(ROUNDS):
-            for library, pause in _round(part, Scene(cluster, relays, access, go_put), turn, number):
+            for library, pause in _round(part, Scene(cluster, relays, access, go_call), turn, number):
                 longest = pauses.setdefault(turn.fault, {})
                 longest[library] = max(pause, longest.get(library, 0))
         part.notes += [f"{fault}: " + ", ".join(f"{library} {pause:.2f} s" for library, pause in longest.items())
@@ -135,23 +133,20 @@ def _round(part: Part, scene: Scene, turn: Round, number: int) -> list[tuple[str
     return [(writer.name.split()[0], writer.longest_pause(begin)) for writer in writers]
 
 
-def _direct(scene: Scene, node: Node, **options: object) -> redis.Redis:
-    return redis.Redis(HOST, node.ports["resp"], socket_timeout=WAIT_SECONDS, **(scene.access | options))
-
-
 def _choose_victim(scene: Scene, turn: Round) -> Node:
     """go-redis chooses its node itself, so the leadership moves to suit the round."""
-    def has_go_redis(node: Node) -> bool:
-        with _direct(scene, node, **({"username": "admin"} if scene.access else {})) as client:
-            return any("go-redis" in line["lib-name"] and line["cmd"] == "set" for line in client.client_list())
+    def find_go_redis() -> Node | None:
+        with contextlib.suppress(Failure):
+            line = scene.go_call("CLIENT INFO")
+            return next(node for node in nodes if f" laddr={node.address('resp')} " in line)
+        return None
 
     def leads() -> bool:
         own.call("POST", "/cluster/transfer", {"to": leader.name})
         return servers.leader(nodes) is leader
 
     nodes = scene.cluster.nodes
-    scene.go_put(b"go-redis", b"0")
-    own = wait("go-redis in CLIENT LIST", lambda: next(filter(has_go_redis, nodes), None))
+    own = wait("go-redis's node", find_go_redis)
     victim = own if turn.meets_go_redis else own.peers[0]
     leader = victim if turn.meets_leader else own.peers[1]
     wait(f"{leader.name} to lead", leads)
@@ -176,7 +171,7 @@ def _writers(scene: Scene, victim: Node, turn: Round, number: int) -> Iterator[W
         "CONNECTION_FACTORY": "django_redis.pool.SentinelConnectionFactory", "SENTINELS": addresses(victim),
         "SENTINEL_KWARGS": options, "CONNECTION_POOL_KWARGS": options}})
     yield Writer("Django", lambda: cache.incr("hits", ignore_key_check=True))
-    yield Writer("go-redis", lambda: scene.go_put(b"go-redis", b"1"))
+    yield Writer("go-redis", lambda: int(scene.go_call(f"INCR go-redis-{number}")))
 
 
 @contextlib.contextmanager
@@ -199,6 +194,6 @@ def _fault(scene: Scene, victim: Node, fault: str) -> Iterator[None]:
 
 
 def _check_refusal(part: Part, scene: Scene, victim: Node) -> None:
-    with _direct(scene, victim) as client:
+    with redis.Redis(HOST, victim.ports["resp"], socket_timeout=WAIT_SECONDS, **scene.access) as client:
         found = [client.sentinel_masters(), client.role()[0]]
     part.check("a node that is cut off is no master", found == [{}, b"slave"], found)

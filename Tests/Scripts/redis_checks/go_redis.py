@@ -1,73 +1,73 @@
-"""Writes through go-redis's failover client. Debian and conda-forge have no package of that library, so this runs
-SeaweedFS's filer, which contains version 9.18. The filer's call KvPut is one SET.
-
-The filer fixes the library's settings: three retries, and a read timeout of 30 s. It has none for Sentinel's password,
-so it signs in with a certificate.
+"""Builds and runs go_writer.go. The library comes from Debian's release forky, the first that has its version 9, and
+the compiler from conda-forge. Both are unpacked beside the Python clients, and the system's packages stay as they are.
 """
+import ast
 import contextlib
-import json
 import os
 import pathlib
 import subprocess
 from collections.abc import Callable, Iterator
 
-import grpc
-from harness import HOST, ROOT, WAIT_SECONDS, Cluster, Failure, dev_certs, free_port, packages, wait
+from harness import ROOT, Cluster, Failure, packages
 
-PACKAGE: str = "seaweedfs=4.18"
+SOURCE: str = ("deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] "
+               "http://deb.debian.org/debian forky main\n")
+LIBRARIES: list[str] = [
+    f"golang-github-{name}-dev" for name in ("redis-go-redis", "cespare-xxhash-v2", "dgryski-go-rendezvous")]
+
+
+def _run(*words: object, folder: pathlib.Path, **variables: str) -> None:
+    done = subprocess.run(list(map(str, words)), cwd=folder, env=os.environ | variables, capture_output=True, text=True)
+    if done.returncode:
+        raise Failure(f"{words[0]} could not provide go-redis: {done.stderr}")
+
+
+def _unpack_libraries(folder: pathlib.Path) -> None:
+    apt = folder / "apt"
+    (apt / "lists/partial").mkdir(parents=True, exist_ok=True)
+    (apt / "sources.list").write_text(SOURCE)
+    options = [f"-oDir::Etc::SourceList={apt}/sources.list", "-oDir::Etc::SourceParts=-", f"-oDir::Cache={apt}",
+               f"-oDir::State::Lists={apt}/lists"]
+    _run("apt-get", *options, "update", folder=apt)
+    _run("apt-get", *options, "download", *LIBRARIES, folder=apt)
+    for package in apt.glob("*.deb"):
+        _run("dpkg", "--extract", package, "unpacked", folder=apt)
+    (apt / "unpacked/usr/share/gocode").rename(folder / "gocode")
 
 
 def _program() -> pathlib.Path:
-    folder = pathlib.Path(os.environ.get("REDIS_CLIENTS") or ROOT / ".build/redis-clients").with_name("seaweedfs")
-    packages.install_from_conda(folder, "bin/weed", [PACKAGE])
-    return (folder / "bin/weed").resolve()
-
-
-def _settings(cluster: Cluster, user: str | None) -> str:
-    settings: dict[str, object] = {
-        "enabled": True, "masterName": "strata", "addresses": [node.address("resp") for node in cluster.nodes]}
-    if user:
-        dev_certs(cluster.certificates, "--user", user)
-        settings |= {"enable_tls": True, "ca_cert_path": str(cluster.authority),
-                     "client_cert_path": str(cluster.certificates / f"{user}.pem"),
-                     "client_key_path": str(cluster.certificates / f"{user}.key")}
-    return "[redis2_sentinel]\n" + "".join(f"{name} = {json.dumps(value)}\n" for name, value in settings.items())
+    clients = pathlib.Path(os.environ.get("REDIS_CLIENTS") or ROOT / ".build/redis-clients")
+    folder = clients.resolve().with_name("go-redis")
+    packages.install_from_conda(folder / "go", "bin/go", ["go-nocgo=1.26"])
+    with packages.locked(folder):
+        if not (folder / "gocode").exists():
+            _unpack_libraries(folder)
+        # Without modules, Go downloads nothing. It finds a path with /v9 only for an importer that has a go.mod.
+        own = folder / "gocode/src/go_writer"
+        own.mkdir(exist_ok=True)
+        (own / "go.mod").write_text("module go_writer\n")
+        (own / "main.go").write_text(pathlib.Path(__file__).with_name("go_writer.go").read_text())
+        _run(folder / "go/bin/go", "build", "-o", folder / "go_writer", folder=own, GO111MODULE="off", CGO_ENABLED="0",
+             GOPATH=str(folder / "gocode"), GOCACHE=str(folder / "cache"), GOTOOLCHAIN="local")
+    return folder / "go_writer"
 
 
 @contextlib.contextmanager
-def writer(cluster: Cluster, user: str | None) -> Iterator[Callable[[bytes, bytes], None]]:
-    """A function that sets a short key to a short value, or raises `Failure`."""
-    def start(*words: str) -> None:
-        process = subprocess.Popen([program, f"-logdir={folder}", *words, f"-ip={HOST}"], cwd=folder,
-                                   env={"HOME": str(folder)}, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-        stack.callback(process.wait)
-        stack.callback(process.kill)
+def client(cluster: Cluster, *access: str) -> Iterator[Callable[[str], str]]:
+    """A function that runs a command, and returns its reply or raises `Failure`. One thread may call it at a time."""
+    def call(command: str) -> str:
+        assert process.stdin and process.stdout
+        print(command, file=process.stdin, flush=True)
+        line = process.stdout.readline() or '-"go_writer has ended"'
+        text: str = ast.literal_eval(line[1:])
+        if line[0] == "-":
+            raise Failure(text)
+        return text
 
-    def put(key: bytes, value: bytes) -> None:
+    addresses = ",".join(node.address("resp") for node in cluster.nodes)
+    with subprocess.Popen([_program(), addresses, *access], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                          stderr=subprocess.DEVNULL, text=True) as process:
         try:
-            # In Protobuf, the request has the fields 1 and 2, and the response is empty unless it has an error.
-            error = call(bytes([0x0a, len(key), *key, 0x12, len(value), *value]), timeout=WAIT_SECONDS)
-        except grpc.RpcError as failure:
-            raise Failure(str(failure)) from None
-        if error:
-            raise Failure(error[2:].decode(errors="replace"))
-
-    def answers() -> bool:
-        with contextlib.suppress(Failure):
-            put(b"go-redis", b"0")
-            return True
-        return False
-
-    program, folder = _program(), cluster.folder / "seaweedfs"
-    folder.mkdir()
-    (folder / "filer.toml").write_text(_settings(cluster, user))
-    master, master_grpc, filer, filer_grpc = (free_port() for _ in range(4))
-    with contextlib.ExitStack() as stack:
-        start("master", f"-port={master}", f"-port.grpc={master_grpc}", "-mdir=.", "-peers=none", "-telemetry=false")
-        start("filer", f"-port={filer}", f"-port.grpc={filer_grpc}", f"-master={HOST}:{master}.{master_grpc}",
-              "-localSocket=filer.sock")
-        channel = stack.enter_context(grpc.insecure_channel(
-            f"{HOST}:{filer_grpc}", [("grpc.enable_http_proxy", 0), ("grpc.max_reconnect_backoff_ms", 200)]))
-        call = channel.unary_unary("/filer_pb.SeaweedFiler/KvPut")
-        wait("SeaweedFS's filer", answers)
-        yield put
+            yield call
+        finally:
+            process.kill()

@@ -26,12 +26,12 @@ def _clients(part: Part, node: Node, client: redis.Redis) -> None:
         others = [stack.enter_context(Connection(node.ports["resp"])) for _ in range(CLIENTS)]
         for number, other in enumerate(others):
             other.call("CLIENT", "SETNAME", f"worker-{number % 2}")
-        equal(part, "CLIENT LIST", [line["name"] for line in client.client_list() if "worker" in line["name"]],
-              ["worker-0", "worker-1"] * (CLIENTS // 2))
+        equal(part, "CLIENT LIST", sorted(line["name"] for line in client.client_list() if "worker" in line["name"]),
+              sorted(["worker-0", "worker-1"] * (CLIENTS // 2)))
         equal(part, "CLIENT INFO", client.client_info()["name"], "operator")
         equal(part, "CLIENT KILL by name", client.execute_command("CLIENT", "KILL", "NAME", "worker-1"), CLIENTS // 2)
         equal(part, "PING after it", [other.call("PING").kind for other in others], ["+", "closed"] * (CLIENTS // 2))
-        address = next(line["addr"] for line in client.client_list() if line["name"] == "worker-0")
+        address = client.client_list(client_id=[str(others[0].call("CLIENT", "ID").value)])[0]["addr"]
         equal(part, "CLIENT KILL by address", [client.client_kill(address), others[0].call("PING").kind],
               [True, "closed"])
 
