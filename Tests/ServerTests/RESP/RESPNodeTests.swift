@@ -57,7 +57,8 @@ private final class Listener {
     func connect(from host: String = "10.0.0.1") throws -> EmbeddedChannel {
         let channel = EmbeddedChannel(loop: loop)
         channels.append(channel)
-        try channel.bind(to: SocketAddress(ipAddress: "10.0.0.9", port: 7000)).wait()
+        // As a listener on `::` sees it.
+        try channel.bind(to: SocketAddress(ipAddress: "::ffff:10.0.0.9", port: 7000)).wait()
         try channel.connect(to: SocketAddress(ipAddress: host, port: channels.count)).wait()
         #expect(information.connections.admit(channel))
         try channel.pipeline.syncOperations.addHandler(
@@ -261,6 +262,7 @@ private final class Listener {
         ("", [1, 2, 3]), ("TYPE normal", [1, 2]), ("TYPE pubsub", [3]), ("TYPE replica", []), ("ID 3 1 9", [1, 3]),
         ("NAME 007", [2]), ("NAME 7", []), ("NOT-NAME 007 SKIPME yes", [3]), ("ADDR 10.0.0.2:2", [2]), ("DB 5", [2]),
         ("IP 10.0.0.1 USER default", [1, 3]), ("FLAGS x", [2]), ("MAXAGE 900", []), ("LADDR 10.0.0.9:1", []),
+        ("LADDR 10.0.0.9:7000", [1, 2, 3]),
     ])
     func clientListFilters(filter: String, expected: [Int]) throws {
         let listener = try Listener()

@@ -140,7 +140,7 @@ struct RESPInformation: Sendable {
 
     /// - Parameter local: the node's end of the asking connection. A listener on a wildcard is reached there.
     func sentinel(reachedAt local: SocketAddress?) -> RESPSentinel {
-        let address = outlook.address ?? ListenAddress(host: local?.ipAddress ?? "", port: local?.port ?? 0)
+        let address = outlook.address ?? ListenAddress(host: local?.plainIP ?? "", port: local?.port ?? 0)
         return RESPSentinel(address: address, runID: runID, otherMembers: outlook.peers().count)
     }
 

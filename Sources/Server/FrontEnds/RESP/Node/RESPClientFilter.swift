@@ -1,6 +1,7 @@
 // One line of CLIENT LIST, and the filters with which CLIENT LIST and CLIENT KILL choose connections.
 import KeyValue
 import NIOCore
+import ServerConfig
 
 /// One connection at one moment.
 struct RESPClientSummary: Sendable {
@@ -43,8 +44,8 @@ struct RESPClientSummary: Sendable {
     }
 
     static func text(_ address: SocketAddress?) -> String {
-        guard let address, let ip = address.ipAddress, let port = address.port else { return "" }
-        return address.protocol == .inet6 ? "[\(ip)]:\(port)" : "\(ip):\(port)"
+        guard let ip = address?.plainIP, let port = address?.port else { return "" }
+        return ListenAddress(host: ip, port: port).description
     }
 }
 
@@ -129,7 +130,7 @@ struct RESPClientFilter: Sendable {
             return { $0.database == number }
         case "addr": return { RESPClientSummary.text($0.address) == value }
         case "laddr": return { RESPClientSummary.text($0.localAddress) == value }
-        case "ip": return { $0.address?.ipAddress == value }
+        case "ip": return { $0.address?.plainIP == value }
         case "user": return { $0.user.utf8.elementsEqual(value.utf8) }
         case "name": return { $0.name.utf8.elementsEqual(value.utf8) }
         case "lib-name": return { $0.libraryName.utf8.elementsEqual(value.utf8) }
@@ -140,5 +141,12 @@ struct RESPClientFilter: Sendable {
             return { value.allSatisfy($0.flags.contains) }
         default: throw .syntax
         }
+    }
+}
+
+extension SocketAddress {
+    /// The IP address as the client knows it. A listener on `::` sees an IPv4 address as `::ffff:10.0.0.7`.
+    var plainIP: String? {
+        ipAddress.map { $0.hasPrefix("::ffff:") && $0.contains(".") ? String($0.dropFirst("::ffff:".count)) : $0 }
     }
 }
