@@ -225,6 +225,8 @@ private final class Listener {
         #expect(try listener.codes("PING\r\nGET a\r\nINCR a\r\nINC", on: client) == ["+PONG", "-LOADING", "-LOADING"])
         listener.facts.isStarting.store(false, ordering: .relaxed)
         #expect(try listener.codes("R a\r\n", on: client) == ["-LOADING"])
+        #expect(try listener.codes("INCR a\r\n", on: client) == ["-LOADING"])
+        listener.wait(milliseconds: 100)
         #expect(try listener.ask("INCR a", on: client) == ":1")
     }
 

@@ -22,6 +22,8 @@ final class RESPClient {
     let connected: UInt64 = MonotonicClock.now()
     private(set) var address: SocketAddress?
     private(set) var subscriptions: RESPSubscriptions = RESPSubscriptions()
+    /// Whether `CLIENT KILL` has named the connection.
+    var isKilled: Bool = false
     private(set) var name: [UInt8] = []
     private var libraryName: [UInt8] = []
     private var libraryVersion: [UInt8] = []

@@ -57,6 +57,12 @@ extension RESPConnection {
             || answers.next > 0 && MonotonicClock.now() - now < RESPPipeline.pauseTime.nanoseconds
     }
 
+    /// The error for the commands that have not started when the connection must end.
+    var inputRefusal: String {
+        if client.isKilled { return "ERR an operator has killed this connection; the command has not run" }
+        return flow.isStopping ? "TRYAGAIN the node stops; nothing was written" : "ERR " + InputOverflow.message
+    }
+
     var mayOverdraw: Bool { flow.mayOverdraw }
     var rank: Claimant.Rank { flow.rank }
 

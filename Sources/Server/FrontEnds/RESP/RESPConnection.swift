@@ -119,10 +119,12 @@ extension RESPConnection {
     /// Answers the whole pipeline that has begun, because a client would send all of it again.
     func drain() {
         flow.channel?.eventLoop.assumeIsolated().scheduleTask(in: RESPLimits.pipelineAtStopMax) { [weak self] in
-            guard let self else { return }
-            flow.proceed { if intake == .open, refusedCount == nil { flow.finish() } else { refuseInput() } }
+            self?.end()
         }
     }
+
+    /// Ends the connection after its answers. The commands that wait to start get errors first.
+    func end() { flow.proceed { if intake == .open, refusedCount == nil { flow.finish() } else { refuseInput() } } }
 
     func didSend(_ bytes: Int) { if refusedCount != nil { flow.proceedLater() } }
 
@@ -218,7 +220,7 @@ extension RESPConnection {
             if !answers.hasLast { reply(.fatal("ERR Protocol error: \(error.message)")) }
             return false
         }
-        let message = flow.isStopping ? "TRYAGAIN the node stops; nothing was written" : "ERR " + InputOverflow.message
+        let message = inputRefusal
         while count > 0, flow.isFlushed, isAnswered, answers.allowsRequest {
             count -= 1
             reply(count == 0 && parser.bufferedBytes == 0 ? .fatal(message) : .error(message))

@@ -8,14 +8,16 @@ import NIOCore
 struct RESPAdmission {
     private enum Refusal {
         /// The node was starting when the pipeline began.
-        case loading(RequestError)
+        /// The times are those of the last refusal, and of the first input after the start.
+        case loading(RequestError, last: NIODeadline = .distantPast, started: NIODeadline? = nil)
         /// The node can't serve, and the client has other nodes. The next command on keys ends the connection.
         case dismissed
         /// The same, but the rest of a pipeline must be answered first. The times are those of its refusals.
         case endingPipeline(first: NIODeadline, last: NIODeadline)
     }
 
-    /// A client that never pauses is sent away this long after its pipeline was broken off.
+    /// A client that never pauses is sent away this long after its pipeline was broken off, or admitted this long
+    /// after the start.
     static let pipelineTimeMax: TimeAmount = .milliseconds(500)
 
     private var refusal: Refusal?
@@ -39,7 +41,11 @@ struct RESPAdmission {
     /// Call it when input arrives although all requests are answered.
     mutating func beginPipeline(now: NIODeadline, startProblem: RequestError?) {
         switch refusal {
-        case .loading: set(startProblem.map { .loading($0) })
+        case .loading(let problem, let last, let started):
+            if let startProblem { return set(.loading(startProblem, last: last)) }
+            // Refusals are quick, so all may be answered while the client still sends the same pipeline.
+            let hasEnded = now >= min(last + RESPPipeline.pauseTime, (started ?? now) + Self.pipelineTimeMax)
+            set(hasEnded ? nil : .loading(problem, last: last, started: started ?? now))
         case .endingPipeline(let first, let last):
             if now - last >= RESPPipeline.pauseTime || now - first >= Self.pipelineTimeMax { set(.dismissed) }
         case .dismissed, nil: break
@@ -61,7 +67,9 @@ struct RESPAdmission {
     /// The answer to a command that needs the store, unless ``isOpen``.
     mutating func refuse(now: NIODeadline) -> RESPReply {
         switch refusal {
-        case .loading(let problem): return .error("LOADING \(problem)")
+        case .loading(let problem, _, let started):
+            set(.loading(problem, last: now, started: started))
+            return .error("LOADING \(problem)")
         case .endingPipeline(let first, _):
             set(.endingPipeline(first: first, last: now))
             return RESPReply(failure: .unavailable("this node can't serve; ask another one"))

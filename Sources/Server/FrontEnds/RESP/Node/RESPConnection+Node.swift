@@ -115,12 +115,13 @@ extension RESPConnection {
         }
     }
 
-    /// A connection first answers the commands that have started. Otherwise its library would send them again.
+    /// A connection first answers the commands that it has read. Otherwise its library would send them again.
     private func kill(_ filter: RESPClientFilter, isOldForm: Bool, on loop: any EventLoop) {
         let asker = client.id
         let killed = information.connections.visit(from: loop) { connection -> UInt64? in
             guard let id = connection.summary(if: filter, askedBy: asker)?.id else { return nil }
-            if id != asker { connection.flow.proceed(after: connection.flow.finish) }
+            connection.client.isKilled = true
+            if id != asker { connection.end() }
             return id
         }
         wait(for: killed) { [self] ids in
