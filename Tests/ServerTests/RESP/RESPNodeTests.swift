@@ -218,6 +218,14 @@ private final class Listener {
         #expect(try listener.ask("INCR a", on: client) == ":1")
     }
 
+    @Test func anUnhealthyLeaderKeepsItsClients() throws {
+        let listener = try Listener()
+        let client = try listener.discovered()
+        listener.status.change { ($0.isLeader, $0.isHealthy) = (true, false) }
+        listener.wait(milliseconds: 2000)
+        #expect(try listener.ask("INCR a", on: client) == ":1")
+    }
+
     @Test func aPipelineThatBeganDuringTheStartWritesNothing() throws {
         let listener = try Listener()
         listener.facts.isStarting.store(true, ordering: .relaxed)

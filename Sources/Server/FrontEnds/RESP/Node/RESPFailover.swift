@@ -62,7 +62,7 @@ final class RESPFailover: Sendable {
     var standing: Standing {
         if outlook.isStopping() { return .away(problem: "the node stops") }
         let status = node.status()
-        if status.isHealthy { return .serving }
+        if status.takesClients { return .serving }
         guard status.isStarting || state.withLock({ $0.isOut }) else { return .undecided }
         return .away(problem: status.problem ?? status.state)
     }
@@ -91,7 +91,7 @@ final class RESPFailover: Sendable {
     func check(now: NIODeadline) -> News {
         let (status, peers) = (node.status(), outlook.peers())
         return state.withLock { state in
-            state.troubleSince = status.isHealthy || status.isStarting ? nil : state.troubleSince ?? now
+            state.troubleSince = status.takesClients || status.isStarting ? nil : state.troubleSince ?? now
             let isOut = state.troubleSince.map { now - $0 >= graceTime } ?? false
             state.peers = state.peers.filter { peers[$0.key] != nil || $0.value.lastContact != nil }
             for (name, messages) in peers where messages != state.peers[name]?.messages ?? 0 {
@@ -104,12 +104,16 @@ final class RESPFailover: Sendable {
             // A node that was cut off has lost all peers, and must not call their clients back when it returns.
             if isOut { state.owesAnnouncement = false }
             let hasTurned = exchange(&state.isOut, with: isOut) != isOut
-            let hasLostPeer = status.isHealthy && exchange(&state.owesAnnouncement, with: false)
+            let hasLostPeer = status.takesClients && exchange(&state.owesAnnouncement, with: false)
             return News(hasTurned: hasTurned && !state.hosts.isEmpty, hasLostPeer: hasLostPeer)
         }
     }
 }
 
 extension NodeStatus {
+    /// A leader that is unhealthy hands over if another node is better off. While it leads, its trouble is that of all
+    /// nodes, and clients have nowhere else to go.
+    fileprivate var takesClients: Bool { isHealthy || isLeader && state != "failed" }
+
     var isStarting: Bool { state == "starting" || state == "forming" }
 }
