@@ -89,7 +89,9 @@ extension ClusterHost {
     func lose(_ peer: NodeID) {
         context.callbacks.lossObserver(peer)
         leaderships.replace(peer)
-        for group in groups.all where group.core.role == .leader { group.step(.unreachable(peer)) }
+        for group in groups.all where group.core.role == .leader && group.ask({ $0.matchIndex(of: peer) }) != nil {
+            group.step(.unreachable(peer))
+        }
         for group in groups.withSnapshots { group.snapshots?.abandonTransfers(with: peer, in: group) }
     }
 }
