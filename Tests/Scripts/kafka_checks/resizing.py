@@ -9,7 +9,7 @@ from harness import LONG_WAIT_SECONDS, Cluster, Failure, Node, Part, wait
 
 from .resizing_clients import BULK_BYTES, TOPIC, Client, Outcome, consume, produce
 
-SAMPLE_SECONDS: int = 3
+SAMPLE_SECONDS: int = 5
 TOLERANCE: float = 0.2
 WRITE_SECONDS_MAX: float = 1
 # A step fails if no partition finishes its move for this long.

@@ -51,8 +51,9 @@ package final class StatusTable: Sendable {
         newestLeader(of: group).map { ($0.leader, $0.term) }
     }
 
-    /// A replica that the group has removed sleeps on with its old leader, so a newer announcement goes first.
-    private func newestLeader(of group: GroupID) -> (term: Term, leader: NodeID, isLost: Bool)? {
+    /// Returns ``leadership(of:)`` together with ``isLeaderLost(of:)``. A replica that the group has removed sleeps on
+    /// with its old leader, so an announcement then goes first.
+    package func newestLeader(of group: GroupID) -> (term: Term, leader: NodeID, isLost: Bool)? {
         let own = table.withLock { $0[group].map { (term: $0.term, leader: $0.leader, isLeaving: $0.isLeaving) } }
         let known = own.flatMap { own in own.leader.map { (own.term, $0, false) } }
         if known != nil, own?.isLeaving == false { return known }
