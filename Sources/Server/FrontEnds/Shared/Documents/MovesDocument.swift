@@ -12,7 +12,7 @@ package struct MovesDocument: Codable, Sendable {
     var secondsLeft: UInt64?
     /// The members that are to get a replica, and are silent or lack disk space.
     var waitsFor: [String]
-    /// The moving partitions without a leader.
+    /// The moving partitions without a leader, if a member is silent or no other partition moves.
     var leaderless: Int
 
     /// Nil if nothing moves.
@@ -21,7 +21,10 @@ package struct MovesDocument: Codable, Sendable {
         guard moves.count > 0 else { return nil }
         let unfit = moves.receivers.subtracting(overview.heard.subtracting(overview.lackingRoom))
         waitsFor = overview.membership.members.map(\.member).filter { unfit.contains($0.id) }.map(\.name)
-        (partitions, finished, leaderless) = (moves.count, moves.finishedCount, moves.leaderlessCount)
+        (partitions, finished) = (moves.count, moves.finishedCount)
+        // At any moment a few partitions are changing their leaders.
+        let areAllHeard = overview.membership.members.allSatisfy { overview.heard.contains($0.member.id) }
+        leaderless = areAllHeard && moves.leaderlessCount < moves.count ? 0 : moves.leaderlessCount
         bytesLeft = moves.bytesLeft
         secondsLeft = waitsFor.isEmpty && leaderless == 0 ? moves.secondsLeft(at: overview.copyRate) : nil
     }
