@@ -94,7 +94,8 @@ final class MembershipReconciler: HostPart {
     private func reconcileGroups(mayYield: Bool) -> Bool {
         let all = desired.target
         let led = groups.all.filter { $0.core.role == .leader }
-        steps.refresh(groups)
+        let hasPaused = liveness.stalls.pauseEnd > 0 && now < liveness.stalls.pauseEnd + Self.settledInterval
+        steps.refresh(groups, isShort: context.isShortOfProcessors || hasPaused)
         var filling: [NodeID: Int] = [:]
         for node in led.filter({ $0.id >= .firstPartition && $0.slot.isAwake }).flatMap(\.fillingReplicas)
             + steps.newcomers

@@ -11,20 +11,34 @@ struct MoveSteps {
     static let countMaxWhenShort: Int = 2
     /// Nanoseconds after which a step no longer counts, as its group may be unable to commit.
     static let stepTime: UInt64 = 1_000_000_000
+    /// The moves that a node begins in a second while it gives way to its clients, after a first few. A move costs tens
+    /// of milliseconds of processor time however small its partition is, which no rate of bytes can bound.
+    static let yieldingAdditionsPerSecond: Double = 2
+    static let yieldingAdditionsMax: Double = 8
 
     private var steps: [(group: GroupID, kind: Kind, since: UInt64, newcomer: NodeID?)] = []
     private var limit: Int = countMax
+    /// The additions that may begin while the node gives way, as of `refreshedAt`.
+    private var additions: Double = yieldingAdditionsMax
+    private var refreshedAt: UInt64 = 0
+    private var givesWay: Bool = false
 
     var isEmpty: Bool { steps.isEmpty }
 
     /// The nodes that are being added, once for each partition.
     var newcomers: [NodeID] { steps.compactMap(\.newcomer) }
 
-    func admits(_ kind: Kind) -> Bool { steps.count { $0.kind == kind } < limit }
+    func admits(_ kind: Kind) -> Bool {
+        steps.count { $0.kind == kind } < limit && (kind != .addition || !givesWay || additions >= 1)
+    }
 
     /// Forgets the steps that have ended.
-    mutating func refresh(_ groups: GroupTable) {
-        limit = groups.context.isShortOfProcessors ? Self.countMaxWhenShort : Self.countMax
+    /// - Parameter isShort: the node waits for processors. Moves then give way, unless an operator has set their rate.
+    mutating func refresh(_ groups: GroupTable, isShort: Bool) {
+        limit = isShort ? Self.countMaxWhenShort : Self.countMax
+        givesWay = isShort && groups.context.copyPace.throttle == nil
+        let seconds = Double(groups.now - exchange(&refreshedAt, with: groups.now)) / 1e9
+        additions = min(additions + seconds * Self.yieldingAdditionsPerSecond, Self.yieldingAdditionsMax)
         steps.removeAll { step in
             guard groups.now < step.since + Self.stepTime, let group = groups[step.group] else { return true }
             guard step.kind == .transfer else { return !group.isChangingMembers }
@@ -36,6 +50,7 @@ struct MoveSteps {
     mutating func note(_ group: Group, change: ConfigurationChange?) {
         if let change, group.isChangingMembers {
             let newcomer = change.steps.first { !group.core.configuration.members.contains($0.node) }?.node
+            if newcomer != nil { additions = max(additions - 1, 0) }
             steps.append((group.id, newcomer == nil ? .change : .addition, group.context.now, newcomer))
         } else if group.isTransferring {
             steps.append((group.id, .transfer, group.context.now, nil))

@@ -24,7 +24,8 @@ final class CopyPace {
         var isTold: Bool = false
     }
 
-    private(set) var bytesPerSecond: UInt64 = usualRate
+    /// The rate that an operator has set.
+    private(set) var throttle: UInt64?
     private var credit: Double = 0
     private var receivers: [NodeID: Receiver] = [:]
     /// Until when each peer counts as copying to this node.
@@ -34,7 +35,9 @@ final class CopyPace {
     private var refilledAt: UInt64 = 0
 
     /// - Parameter rate: nil for ``usualRate``.
-    func setRate(_ rate: UInt64?) { bytesPerSecond = rate ?? Self.usualRate }
+    func setRate(_ rate: UInt64?) { throttle = rate }
+
+    var bytesPerSecond: UInt64 { throttle ?? Self.usualRate }
 
     // MARK: the buckets
 
