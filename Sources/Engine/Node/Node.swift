@@ -223,6 +223,7 @@ package final class Node {
             let command = ControllerCommand.topics(.reached(groups))
             inbox.post(.propose(.controller, Proposal(command)))
         }
+        host.observeCalls { [unowned host] in keeper.noteCall(of: $0, on: host) }
         host.observeLosses { statuses.noteLoss(of: $0) }
         host.lookUpLeaders { statuses.leader(of: $0) }
     }

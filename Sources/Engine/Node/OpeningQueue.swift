@@ -13,9 +13,12 @@ struct OpeningQueue {
         topics[topic, default: []].insert(group, at: place.map { $0 + 1 } ?? 0)
     }
 
-    mutating func remove(_ group: GroupID, of topic: String) {
-        if let place = topics[topic]?.firstIndex(of: group) { topics[topic]?.remove(at: place) }
+    /// Returns whether the group was waiting.
+    @discardableResult mutating func remove(_ group: GroupID, of topic: String) -> Bool {
+        guard let place = topics[topic]?.firstIndex(of: group) else { return false }
+        topics[topic]?.remove(at: place)
         if topics[topic]?.isEmpty == true { topics[topic] = nil }
+        return true
     }
 
     /// Removes and returns the next groups; none only if the queue is empty.

@@ -43,8 +43,8 @@ final class PartitionKeeper: Sendable {
         /// New replicas that wait for the end of `batch`. They stay closed, so one that is deleted meanwhile never gets
         /// files. This bounds the disk's backlog by the assigned partitions, however fast topics come and go.
         var deferred: OpeningQueue = OpeningQueue()
-        /// The same for replicas that move here. No client waits for them, so they go last, with rests between batches.
-        /// They are in the order in which leaders add them, whatever their topics.
+        /// The same for replicas that move here. No client waits for them, so they go last and slowly, unless their
+        /// leaders call them.
         var arriving: OpeningQueue = OpeningQueue()
         var isResting: Bool = false
         /// The topics as of their last changes. A change mostly concerns few of a topic's partitions.
@@ -75,8 +75,8 @@ final class PartitionKeeper: Sendable {
     private let consumerGroups: ReplicatedGroups
 
     /// The replicas that move here and are opened together, and the nanoseconds from one such batch to the next.
-    private static let arrivalsMax: Int = 16
-    private static let arrivalInterval: UInt64 = 200_000_000
+    private static let arrivalsMax: Int = 4
+    private static let arrivalInterval: UInt64 = 500_000_000
     /// Nanoseconds before a failed deletion is retried.
     private static let removalRetryDelay: UInt64 = 5_000_000_000
 
@@ -151,6 +151,18 @@ final class PartitionKeeper: Sendable {
             return state.slots.keys.sorted()
         }
         settle(groups, on: host)
+    }
+
+    /// Opens a replica that moves here, because a peer has sent it a message.
+    func noteCall(of group: GroupID, on host: ClusterHost) {
+        let isWaiting = state.withLock { state in
+            guard let topic = state.slots[group]?.wanted?.topic, state.arriving.remove(group, of: "") else {
+                return false
+            }
+            state.deferred.insert(group, of: topic)
+            return true
+        }
+        if isWaiting { settle([], on: host) }
     }
 
     /// Whether this node knows which partitions it holds; see ``confirm(on:)``.

@@ -32,11 +32,9 @@ extension ClusterHost {
     }
 
     private func receive(_ message: Message, _ frames: FrameBatch?, of id: GroupID, from peer: NodeID) {
+        guard let group = groups[id] else { return context.callbacks.callObserver(id) }
         // Only this host may give the core a snapshot message, after all files have arrived.
-        guard let group = groups[id], message.from == peer, message.to == group.core.id, message.kind != .snapshot
-        else {
-            return
-        }
+        guard message.from == peer, message.to == group.core.id, message.kind != .snapshot else { return }
         if message.kind == .readIndex, id == .keyValue { outbox.noteAsking(peer, now: now) }
         if message.kind == .append, !admits(message, frames, in: group) { return }
         if let frames {

@@ -171,6 +171,9 @@ package final class ClusterHost: HostPart {
     /// Calls `observer` with each peer that is lost from now on.
     package func observeLosses(_ observer: @escaping (NodeID) -> Void) { context.callbacks.lossObserver = observer }
 
+    /// Calls `observer` for each message of Raft whose group does not run here.
+    package func observeCalls(_ observer: @escaping (GroupID) -> Void) { context.callbacks.callObserver = observer }
+
     /// Sets the text that tells the operator how to continue without a replica's damaged files.
     package func nameRemedies(by remedy: @escaping (_ replica: String, Remedy) -> String) {
         context.callbacks.remedy = remedy
@@ -360,6 +363,7 @@ final class HostCallbacks {
     fileprivate(set) var leaderObserver: (LedGroup, _ leader: NodeID) -> Void = { _, _ in }
     fileprivate(set) var targetsReached: ([ReachedTarget]) -> Void = { _ in }
     fileprivate(set) var lossObserver: (NodeID) -> Void = { _ in }
+    fileprivate(set) var callObserver: (GroupID) -> Void = { _ in }
     fileprivate(set) var leaderOf: (GroupID) -> NodeID? = { _ in nil }
     fileprivate(set) var mendNodeFiles: @Sendable () throws -> [String] = { [] }
     fileprivate(set) var replay: (GroupID, _ damage: String) -> (@Sendable () -> Void)? = { _, _ in nil }
