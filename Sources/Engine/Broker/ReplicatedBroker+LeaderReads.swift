@@ -42,7 +42,8 @@ extension ReplicatedBroker {
         // A majority must confirm two answers: that a partition does not exist, and that an offset is beyond the end.
         // It must also confirm a read on a follower of a compacted partition, because that follower may still have
         // values whose tombstones the other replicas have removed.
-        let sources = positions.map { source(of: $0) }
+        var topic: TopicRecord?
+        let sources = positions.map { source(of: $0, lastTopic: &topic) }
         var doubted: Set<GroupID> = []
         for (position, source) in zip(positions, sources) {
             if let group = doubt(source, at: position) { doubted.insert(group) }
@@ -68,15 +69,24 @@ extension ReplicatedBroker {
     }
 
     private func source(of position: FetchPosition) -> Result<Partition, RequestError> {
+        var topic: TopicRecord?
+        return source(of: position, lastTopic: &topic)
+    }
+
+    /// - Parameter lastTopic: that of the previous position, because a request names hundreds of a topic's partitions.
+    private func source(of position: FetchPosition, lastTopic: inout TopicRecord?) -> Result<Partition, RequestError> {
         let (topic, number): (String, UInt32) = (position.topic, position.partition)
         if let id = position.repeatsReadOf {
             return topics.partition(GroupID(rawValue: id)).map { .success($0) }
                 ?? .failure(.unavailable("\(topic)-\(number) has left this node"))
         }
-        if let error = BrokerLimits.check(lengthOf: topic) ?? BrokerLimits.check(access: topic) {
-            return .failure(error)
+        if lastTopic?.name.utf8.elementsEqual(topic.utf8) != true {
+            if let error = BrokerLimits.check(lengthOf: topic) ?? BrokerLimits.check(access: topic) {
+                return .failure(error)
+            }
+            lastTopic = topics.record(topic)
         }
-        guard let group = topics.record(topic)?.group(of: number) else {
+        guard let group = lastTopic?.group(of: number) else {
             return .failure(.invalid(.unknownTopic, "there is no partition \(number) of a topic \(topic.excerpt)"))
         }
         // A follower that is cut off would let its reader wait for records that only other replicas get.

@@ -51,8 +51,8 @@ final class GroupTable: HostPart {
     /// Stops running a group, and fails its requests as ``Group/failRequests(_:unknown:)`` does.
     func remove(_ group: Group, refusal: RequestError, unknown: String) {
         assert(isRunning(group), "a group is removed only once")
-        all.removeAll { $0 === group }
-        withSnapshots.removeAll { $0 === group }
+        if let place = all.firstIndex(where: { $0 === group }) { all.remove(at: place) }
+        if let place = withSnapshots.firstIndex(where: { $0 === group }) { withSnapshots.remove(at: place) }
         unsealed.removeAll { $0 === group }
         unswept.removeAll { $0 === group }
         byID[group.id] = nil
