@@ -108,6 +108,25 @@ import Testing
         #expect((850_000...1_200_000).contains(scene.copiedBytes(in: 10 * Self.second) { from, _ in from == 1 }))
     }
 
+    @Test func movesGiveWayToABusyNodeUnlessTheyHaveARate() throws {
+        let scene = try Scene(seed: 11, nodes: 2, replicas: Array(repeating: [1], count: 80))
+        func runBusy(seconds: Int) {
+            for _ in 0..<seconds * 2 {
+                scene.cluster.nodes[0].pausedUntil = scene.world.now + 40_000_000
+                scene.world.run(for: Self.second / 2)
+            }
+        }
+        runBusy(seconds: 1)
+        try scene.move(Array(repeating: [1, 2], count: 80))
+        runBusy(seconds: 15)
+        let progress = try scene.progress(at: 2)
+        #expect((40...50).contains(progress.count), "\(progress)")
+        #expect((15...30).contains(progress.secondsLeft(at: MoveProgress.usualRate)), "\(progress)")
+        try scene.throttle(to: 1 << 20)
+        runBusy(seconds: 6)
+        #expect(scene.isSettled)
+    }
+
     @Test func aSnapshotKeepsTheRateToo() throws {
         let snapshots = SnapshotSettings.small
         snapshots.bytesPerSecond.value = 1 << 30

@@ -5,6 +5,7 @@ import Cluster
 
 final class ControllerKeeper: Sendable {
     let view: ControllerView
+    let moves: MoveHistory
     private let opener: GroupOpener
     private let initial: GroupMembership
     private let topics: TopicTable
@@ -19,7 +20,7 @@ final class ControllerKeeper: Sendable {
     ) {
         (view, initial) = (ControllerView(founders: cluster.founders), cluster.founding)
         (self.opener, self.topics, self.partitions) = (opener, topics, partitions)
-        (self.inbox, self.blocking) = (inbox, blocking)
+        (self.inbox, self.blocking, moves) = (inbox, blocking, MoveHistory(clock: opener.clock))
     }
 
     /// Makes the first attempt, before the host runs. Blocks.
@@ -64,7 +65,10 @@ final class ControllerKeeper: Sendable {
                 declared: { [unowned host] in host.declare($0) },
                 raised: { [unowned host] in host.adoptFeatureLevel($0) },
                 replaced: { [partitions] in partitions.findLeftovers(beside: $0) },
-                changed: { [unowned host, partitions] in partitions.take($0, on: host) },
+                changed: { [unowned host, partitions, moves] in
+                    moves.note($0)
+                    partitions.take($0, on: host)
+                },
                 throttled: { [unowned host] in host.adoptCopyRate($0) }))
         opened.group.start(.controller, on: host, machine: machine, durability: opener.options.durability)
         return machine

@@ -179,7 +179,8 @@ package final class Node {
             cleaning: options.cleaning, coordinators: routes, defaultBatchBytes: options.batchBytes,
             defaultRetention: options.topicRetentionMs, wallClock: time, clock: clock)
         administration = ReplicatedAdministration(
-            inbox: inbox, statuses: statuses, members: host.members, topics: topics, clusterID: cluster.id)
+            inbox: inbox, statuses: statuses, members: host.members, topics: topics, history: controller.moves,
+            clusterID: cluster.id)
     }
 
     private static func openRegistry(_ options: Options, _ fileSystem: any FileSystem, _ diagnostics: Diagnostics)

@@ -11,9 +11,14 @@ package final class ReplicatedAdministration: ClusterAdministration {
     private let statuses: StatusTable
     private let members: MembershipTable
     private let topics: TopicTable
+    private let history: MoveHistory
     private let clusterID: String
 
-    init(inbox: HostInbox, statuses: StatusTable, members: MembershipTable, topics: TopicTable, clusterID: String) {
+    init(
+        inbox: HostInbox, statuses: StatusTable, members: MembershipTable, topics: TopicTable, history: MoveHistory,
+        clusterID: String
+    ) {
+        self.history = history
         self.topics = topics
         self.inbox = inbox
         self.statuses = statuses
@@ -24,8 +29,9 @@ package final class ReplicatedAdministration: ClusterAdministration {
     /// Returns this node's view of the members, groups, outages and feature levels.
     package func overview(completion: @escaping @Sendable (Result<ClusterOverview, RequestError>) -> Void) {
         let (clusterID, members) = (clusterID, members)
-        let moves = MoveProgress(of: topics.records, statuses)
-        ask(completion) { host in
+        var moves = MoveProgress(of: topics.records, statuses)
+        moves.finishedPerSecond = history.finishedPerSecond
+        ask(completion) { [moves] host in
             var overview = ClusterOverview(
                 clusterID: clusterID, membership: members.current,
                 groups: host.groupMemberships.map {

@@ -17,6 +17,8 @@ package struct MoveProgress: Hashable, Sendable {
     package private(set) var count: Int = 0
     /// The partitions that have finished their moves since the oldest of the others began.
     package var finishedCount: Int = 0
+    /// How many have lately finished in a second; nil if too few have.
+    package var finishedPerSecond: Double?
     /// The moving partitions that have no leader, as far as this node knows.
     package private(set) var leaderlessCount: Int = 0
     /// The nodes that are to get a replica.
@@ -41,12 +43,13 @@ package struct MoveProgress: Hashable, Sendable {
     /// The bytes that are still to be copied.
     package var bytesLeft: UInt64 { Self.whole(loads.values.reduce(0) { $0 + $1.sentBytes }) }
 
-    /// The time that the busiest node needs, if it keeps a rate of bytes a second.
+    /// The time that the busiest node needs, if it keeps a rate of bytes a second; or more, if the latest moves were
+    /// slower than that.
     package func secondsLeft(at rate: UInt64) -> UInt64 {
         let times = loads.values.map {
             max($0.sentBytes / Double(rate), $0.receivedBytes / Double(rate), $0.moves * Self.stepSeconds)
         }
-        return Self.whole((times.max() ?? 0) + Self.reportSeconds)
+        return Self.whole(max(times.max() ?? 0, finishedPerSecond.map { Double(count) / $0 } ?? 0) + Self.reportSeconds)
     }
 
     private static func whole(_ value: Double) -> UInt64 { UInt64(exactly: value.rounded()) ?? .max }
