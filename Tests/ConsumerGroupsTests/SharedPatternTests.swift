@@ -27,7 +27,7 @@ private struct Clients {
         answers[id] = try bench.sendAsKafka(id, reads: reads, pattern: pattern, readable: readable[id] ?? .all)
     }
 
-    mutating func beat(_ id: String) throws {
+    mutating func heartbeat(_ id: String) throws {
         let last = try #require(answers[id])
         let heartbeat = try bench.kafkaHeartbeat(
             id, epoch: last.memberEpoch, owned: last.assignment, readable: readable[id] ?? .all)
@@ -48,7 +48,7 @@ private struct Clients {
         repeat {
             (before, rounds) = (cost.commands, rounds + 1)
             try #require(rounds < 10)
-            for id in answers.keys.sorted() { try beat(id) }
+            for id in answers.keys.sorted() { try heartbeat(id) }
         } while cost.commands > before
         #expect(group.isReconciled)
         #expect(try bench.storedGroups == bench.coordinator.groups)
@@ -141,7 +141,7 @@ private struct Clients {
         #expect(clients.answers["narrow"]?.assignment == partitions(11, 0..<6) + partitions(12, [0]))
         #expect(clients.bench.coordinator.group("g")?.members.first?.subscribedTopics == ["b", "open-1"])
         clients.readable["narrow"] = ReadableTopics(names: [], prefixes: ["open-"])
-        try clients.beat("narrow")
+        try clients.heartbeat("narrow")
         #expect(clients.answers["narrow"]?.assignment == partitions(12, [0]))
         try clients.settle()
         #expect(clients.group.patterns.all.count == 2)
@@ -199,7 +199,7 @@ private struct Clients {
                 clients.answers[id] = nil
             case _ where clients.answers[id] == nil:
                 try clients.join(id, pattern: ["a.*", ".*", nil][random.below(3)], reads: ["b"])
-            default: try clients.beat(id)
+            default: try clients.heartbeat(id)
             }
             try #require(try clients.bench.storedGroups == clients.bench.coordinator.groups, "step \(step)")
             try #require(Set(clients.assigned).count == clients.assigned.count, "step \(step)")

@@ -56,7 +56,7 @@ private struct Leader {
         return groups.isKeepAlive(heartbeat) ? nil : .heartbeat(heartbeat)
     }
 
-    mutating func beat(_ member: String, pattern: String = ".*") throws(GroupError) {
+    mutating func heartbeat(_ member: String, pattern: String = ".*") throws(GroupError) {
         if let command = try command(of: member, pattern: pattern) { _ = try groups.apply(command).get() }
     }
 }
@@ -64,27 +64,27 @@ private struct Leader {
 @Suite(.shared) struct PatternMatchesTests {
     @Test func aNewTopicIsLookedForOnceAndCheckedOnce() throws {
         var leader = Leader()
-        for _ in 0..<2 { for number in 0..<50 { try leader.beat("m\(number)") } }
+        for _ in 0..<2 { for number in 0..<50 { try leader.heartbeat("m\(number)") } }
         leader.topics.scans.withLock { $0 = 0 }
         leader.topics.names.withLock { $0.append("t2") }
-        for _ in 0..<3 { for number in 0..<50 { try leader.beat("m\(number)") } }
+        for _ in 0..<3 { for number in 0..<50 { try leader.heartbeat("m\(number)") } }
         #expect(leader.topics.scans.withLock { $0 } == 2)
         #expect(leader.groups.group("g")?.subscribedTopics == ["t1", "t2"])
     }
 
     @Test func oneHeartbeatCarriesANewTopicAndAnotherRepeatsItIfItIsLost() throws {
         var leader = Leader()
-        for member in ["m1", "m2", "m1", "m2"] { try leader.beat(member) }
+        for member in ["m1", "m2", "m1", "m2"] { try leader.heartbeat(member) }
         leader.topics.names.withLock { $0.append("t2") }
         #expect(try leader.command(of: "m1") != nil)
         #expect(try leader.command(of: "m2") == nil)
         leader.now += PatternMatches.retryInterval
-        try leader.beat("m2")
+        try leader.heartbeat("m2")
         #expect(leader.groups.group("g")?.subscribedTopics == ["t1", "t2"])
     }
 
     @Test func aBadPatternIsRefused() {
         var leader = Leader()
-        #expect(throws: GroupError.self) { try leader.beat("m", pattern: "(") }
+        #expect(throws: GroupError.self) { try leader.heartbeat("m", pattern: "(") }
     }
 }

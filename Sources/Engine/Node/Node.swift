@@ -143,7 +143,6 @@ package final class Node {
         let consumerGroups = ReplicatedGroups(
             inbox: inbox, statuses: statuses, directory: routes.directory, participants: routes,
             settings: options.coordinators, blocking: blocking, clock: clock)
-        self.consumerGroups = consumerGroups
         let keeper = PartitionKeeper(
             node: member.id, opener: opener, topics: topics, statuses: statuses, inbox: inbox, blocking: opening,
             reading: blocking, consumerGroups: consumerGroups)
@@ -166,8 +165,8 @@ package final class Node {
         access = ReplicatedAccess(inbox: inbox, controller: controller.view)
         Self.confirm(keeper, access, through: inbox)
         RackReport(rack: options.rack, node: member.id, controller: controller.view, inbox: inbox).check()
-        (self.host, self.keeper) = (host, keeper)
-        (self.topics, self.statuses, self.controller) = (topics, statuses, controller.view)
+        (self.host, self.keeper, self.topics) = (host, keeper, topics)
+        (self.statuses, self.controller, self.consumerGroups) = (statuses, controller.view, consumerGroups)
         broker = ReplicatedBroker(
             inbox: inbox, topics: topics, controller: controller.view, statuses: statuses, clusterID: cluster.id,
             members: host.members, member: member,

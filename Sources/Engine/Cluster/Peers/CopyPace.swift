@@ -10,8 +10,8 @@ final class CopyPace {
     static let usualRate: UInt64 = 64 << 20
     /// The seconds of its rate that a bucket can save, which bridges the gap between two partitions.
     private static let burstSeconds: Double = 0.25
-    /// Nanoseconds after its last wish for which this node counts as copying to a peer.
-    private static let wishTime: UInt64 = 500_000_000
+    /// Nanoseconds after its last request for a grant for which this node counts as copying to a peer.
+    private static let demandTime: UInt64 = 500_000_000
     /// Nanoseconds after its last echo for which a peer counts as copying to this node.
     private static let senderTime: UInt64 = 2_000_000_000
 
@@ -19,7 +19,7 @@ final class CopyPace {
         /// Bytes that may be sent. A debt makes it negative.
         var credit: Double = 0
         var otherSenders: Int = 0
-        var wishedUntil: UInt64 = 0
+        var busyUntil: UInt64 = 0
         /// Whether the peer was told that this node copies to it.
         var isTold: Bool = false
     }
@@ -45,28 +45,28 @@ final class CopyPace {
     func tick(now: UInt64) -> [NodeID] {
         let seconds = Double(now - exchange(&refilledAt, with: now)) / 1e9
         guard !receivers.isEmpty else { return [] }
-        func refill(_ credit: inout Double, at rate: Double, isWished: Bool) {
-            credit = min(credit + rate * seconds, isWished ? rate * Self.burstSeconds : 0)
+        func refill(_ credit: inout Double, at rate: Double, isBusy: Bool) {
+            credit = min(credit + rate * seconds, isBusy ? rate * Self.burstSeconds : 0)
         }
-        for link in waiting { noteWish(for: link.peer, now: now) }
-        refill(&credit, at: Double(bytesPerSecond), isWished: receivers.keys.contains { copies(to: $0, now: now) })
+        for link in waiting { noteDemand(for: link.peer, now: now) }
+        refill(&credit, at: Double(bytesPerSecond), isBusy: receivers.keys.contains { copies(to: $0, now: now) })
         var untold: [NodeID] = []
         for (peer, var receiver) in receivers {
-            let isWished = now < receiver.wishedUntil
-            refill(&receiver.credit, at: Double(bytesPerSecond) / Double(receiver.otherSenders + 1), isWished: isWished)
-            if !exchange(&receiver.isTold, with: isWished), isWished { untold.append(peer) }
-            receivers[peer] = isWished || min(credit, receiver.credit) < 0 ? receiver : nil
+            let isBusy = now < receiver.busyUntil
+            refill(&receiver.credit, at: Double(bytesPerSecond) / Double(receiver.otherSenders + 1), isBusy: isBusy)
+            if !exchange(&receiver.isTold, with: isBusy), isBusy { untold.append(peer) }
+            receivers[peer] = isBusy || min(credit, receiver.credit) < 0 ? receiver : nil
         }
         return untold.sorted()
     }
 
-    private func noteWish(for peer: NodeID, now: UInt64) {
-        receivers[peer, default: Receiver()].wishedUntil = now + Self.wishTime
+    private func noteDemand(for peer: NodeID, now: UInt64) {
+        receivers[peer, default: Receiver()].busyUntil = now + Self.demandTime
     }
 
     /// Whether a peer may get a grant now, which may exceed the credit.
     private func admits(_ peer: NodeID, now: UInt64) -> Bool {
-        noteWish(for: peer, now: now)
+        noteDemand(for: peer, now: now)
         return min(credit, receivers[peer]?.credit ?? 0) > 0
     }
 
@@ -96,7 +96,7 @@ final class CopyPace {
 
     // MARK: echoes
 
-    func copies(to peer: NodeID, now: UInt64) -> Bool { receivers[peer].map { now < $0.wishedUntil } ?? false }
+    func copies(to peer: NodeID, now: UInt64) -> Bool { receivers[peer].map { now < $0.busyUntil } ?? false }
 
     /// The number of nodes that copy to this one, without `peer`.
     func senderCount(besides peer: NodeID, now: UInt64) -> Int { senders.count { $0.key != peer && now < $0.value } }
