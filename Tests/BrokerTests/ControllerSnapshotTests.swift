@@ -39,6 +39,9 @@ private struct RandomCluster {
         if index == 100 { return .featureLevel(FeatureLevel.accessControl) }
         if index == 150 { return .featureLevel(FeatureLevel.assignments) }
         if index == 170 { return .featureLevel(FeatureLevel.chosenPlacement) }
+        if index == 183 {
+            return .topics(.createAssigned(name: "given", replicas: [state.membership.voters], settings: .init()))
+        }
         if index == 180 { return .topics(.throttle(bytesPerSecond: UInt64(number(0...2)))) }
         if index > 100, let change = AccessControlTests.changes.dropFirst(Int(index - 101) / 10).first, index % 10 == 1
         {
@@ -194,7 +197,7 @@ private struct RandomCluster {
         var cluster = RandomCluster(seed: 5)
         _ = cluster.next()
         var bytes = Array(ControllerSnapshot(cluster.state, at: cluster.point).encoded.dropLast(4))
-        bytes[8] = 5
+        bytes[8] = 6
         let error = #expect(throws: ControllerSnapshotError.self) { try Self.decoded(ControllerSnapshot.sealed(bytes)) }
         #expect(error?.description.contains("upgrade this node") == true, "\(String(describing: error))")
     }

@@ -253,8 +253,8 @@ import Testing
         #expect(node.reports.texts(of: .damagedReplica).contains { $0.contains("made anew from the log") })
         run.expectSettled()
         node.stop()
-        // Format 5 with a valid checksum.
-        let newer = Array("STRATACO".utf8) + [5, 0, 0, 0] + Array("new!".utf8) + [0x26, 0x39, 0xd6, 0x47]
+        // Format 6 with a valid checksum.
+        let newer = Array("STRATACO".utf8) + [6, 0, 0, 0] + Array("new!".utf8) + [0x4f, 0xbe, 0x92, 0x9c]
         try node.fileSystem.replaceFile(Self.state, with: newer)
         let error = #expect(throws: NodeError.self) { try node.start() }
         #expect(error?.description.contains("upgrade this node") == true, "\(String(describing: error))")

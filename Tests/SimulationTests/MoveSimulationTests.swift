@@ -95,7 +95,8 @@ import Testing
         try scene.move([[1, 4], [2, 4], [3, 4]])
         #expect((850_000...1_200_000).contains(scene.copiedBytes(in: 10 * Self.second) { $1 == 4 }))
         let progress = try scene.progress(at: 4)
-        #expect(progress.count == 3 && (15...24).contains(progress.secondsLeft(at: 100_000)), "\(progress)")
+        // With their headers the batches have 2.7 to 3.3 MB, of which 1 MB is copied. The report takes 2 s.
+        #expect(progress.count == 3 && (19...25).contains(progress.secondsLeft(at: 100_000)), "\(progress)")
         try scene.throttle(to: nil)
         #expect(scene.world.run(for: 5 * Self.second) { scene.isSettled })
     }
