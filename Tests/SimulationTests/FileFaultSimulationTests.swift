@@ -7,6 +7,7 @@ import Cluster
 import Foundation
 import Raft
 import Records
+import SimulatedIO
 import Storage
 import StrataNode
 import SuiteTraits
@@ -132,8 +133,9 @@ final class FileFaultRun {
     private func refuseOrGoOn(_ node: SimulatedNode, _ image: DiskImage) throws {
         guard let refusal = node.refusal else { return }
         history.append("refused: \(refusal)")
-        var paths = damaged.filter { !$0.hasPrefix("data/node/raft") }
+        var (image, paths) = (image, damaged.filter { !$0.hasPrefix("data/node/raft") })
         if node.node?.host.failure == nil {
+            image = try withReplayedJournal(image)
             paths = (node.node?.statuses.outages ?? []).flatMap { outage in
                 switch outage.name {
                 case "controller", "keyvalue": ["data/node/" + outage.name]
@@ -147,6 +149,14 @@ final class FileFaultRun {
         for path in paths { try image.restore(path, on: node.fileSystem) }
         history.append("restored \(paths)")
         try node.start()
+    }
+
+    /// After a crash, a log's newest entries may be only in the journal, which the node's start has used up since.
+    private func withReplayedJournal(_ image: DiskImage) throws -> DiskImage {
+        let disk = SimulatedFileSystem(seed: seed)
+        try image.restore("data", on: disk)
+        try JournalRepair.settle("data", fileSystem: disk)
+        return try DiskImage(of: "data", on: disk)
     }
 
     /// Waits for the partition's leader. Without one, few of the next records would be stored.
