@@ -21,6 +21,7 @@ REQUESTS: list[tuple[Any, ...]] = [
     ("POST", "/get", {"key": KEY}), ("POST", "/set", PAIR), ("PUT", f"/v1/kv?key={KEY}&ttl=1h", VALUE),
     ("PUT", f"/v1/kv/{KEY}", VALUE), ("POST", "/cluster/members", {"name": "node1", "role": "voter"}),
     ("POST", "/cluster/transfer", {"to": "node1", "group": "controller"}),
+    ("POST", "/cluster/throttle", {"bytesPerSecond": 1 << 20}), ("DELETE", "/cluster/throttle"),
     ("POST", "/v1/txn", {"if": [PAIR], "then": [{"op": "get", "key": KEY}, {"op": "put", **PAIR}]})]
 # After the body there may be header fields.
 REFUSED: list[tuple[Any, ...]] = [
