@@ -141,8 +141,11 @@ struct ConsumerMember: Hashable, Sendable {
     }
 
     /// Moves on with the group, whose new target changes nothing for this member.
-    mutating func follow(from old: Int32, to new: Int32) {
-        if followsGroup, epoch == old, revoking.isEmpty, !isAway { epoch = new }
+    /// - Returns: whether it has moved.
+    mutating func follow(from old: Int32, to new: Int32) -> Bool {
+        guard followsGroup, epoch == old, revoking.isEmpty, !isAway else { return false }
+        epoch = new
+        return true
     }
 
     /// Begins to keep the epoch of each partition, as far as it is known.

@@ -5,7 +5,7 @@ import Base
 struct ConsumerMembership: Hashable, Sendable {
     /// The group epoch. The target is computed in the same step, so this is the target assignment's epoch too.
     private(set) var epoch: Int32
-    private(set) var members: [String: ConsumerMember] = [:]
+    private(set) var members: MemberTable = MemberTable()
     /// The subscribed topics that exist, by name.
     private(set) var topics: [String: TopicLayout] = [:]
     /// Empty without ``hasMemberRecords``.
@@ -41,7 +41,10 @@ struct ConsumerMembership: Hashable, Sendable {
     mutating func heartbeat(_ heartbeat: GroupHeartbeat, limits: GroupLimits) throws(GroupError) {
         if !hasMemberRecords, limits.makesMemberRecords || heartbeat.sharesPatterns {
             hasMemberRecords = true
-            for id in Array(members.keys) { members[id]?.keepAssignmentEpochs() }
+            members.update { member in
+                member.keepAssignmentEpochs()
+                return true
+            }
         }
         switch heartbeat.memberEpoch {
         case 1...: try proceed(heartbeat, limits: limits)
@@ -260,13 +263,14 @@ struct ConsumerMembership: Hashable, Sendable {
 
     /// The only place that changes ids or partitions of members, so that the two indexes always fit them.
     private mutating func replace(_ old: ConsumerMember?, with new: ConsumerMember?) {
-        if let old {
-            members[old.id] = nil
-            if let instance = old.instanceID { memberByInstance[instance] = nil }
-        }
+        if let old, old.id != new?.id { members[old.id] = nil }
+        if let instance = old?.instanceID, instance != new?.instanceID { memberByInstance[instance] = nil }
         if let new {
             members[new.id] = new
-            if let instance = new.instanceID { memberByInstance[instance] = new.id }
+            // Equal Unicode strings may differ in their bytes.
+            if let instance = new.instanceID, memberByInstance[instance]?.utf8.elementsEqual(new.id.utf8) != true {
+                memberByInstance[instance] = new.id
+            }
         }
         let before = old?.owned ?? PartitionSet()
         let after = new?.owned ?? PartitionSet()
@@ -280,23 +284,28 @@ struct ConsumerMembership: Hashable, Sendable {
     private mutating func retarget() {
         let oldEpoch = epoch
         epoch = oldEpoch.nextEpoch
-        let sorted = members.values.sorted { ($0.lastingName, $0.id) < ($1.lastingName, $1.id) }
-        patterns.keep(Set(sorted.compactMap(\.subscription.pattern))) { [topics] in topics[$0] != nil }
+        var sorted = Array(members.values)
+        if !memberByInstance.isEmpty { sorted.sort { ($0.lastingName, $0.id) < ($1.lastingName, $1.id) } }
+        var used: [SharedPattern?] = []
+        for member in sorted where used.last != .some(member.kafka?.sharedPattern) {
+            used.append(member.kafka?.sharedPattern)
+        }
+        patterns.keep(Set(used.compactMap(\.self))) { [topics] in topics[$0] != nil }
         var layouts: [TopicLayout] = []
         for layout in topics.values.sorted(by: { ($0.id, $0.name) < ($1.id, $1.name) })
         where layouts.last?.id != layout.id { layouts.append(layout) }
         let subscribers = subscribers(of: layouts, among: sorted)
         for (layout, members) in zip(layouts, subscribers) where members.isEmpty { topics[layout.name] = nil }
         let task = AssignmentTask(topics: layouts, subscribers: subscribers, previous: sorted.map(\.target))
-        for (member, target) in zip(sorted, task.assign(assignor)) {
-            guard member.target != target || member.isAway else {
-                members[member.id]?.follow(from: oldEpoch, to: epoch)
-                continue
-            }
-            var next = member
-            next.target = target
+        let targets = task.assign(assignor)
+        let changed = sorted.indices.filter { sorted[$0].target != targets[$0] || sorted[$0].isAway }
+        members.update { [epoch] in $0.follow(from: oldEpoch, to: epoch) }
+        // These keep their epoch until their next heartbeat.
+        for place in changed {
+            var next = sorted[place]
+            next.target = targets[place]
             if next.isAway { next.goAway() }
-            replace(member, with: next)
+            replace(sorted[place], with: next)
         }
     }
 
@@ -339,7 +348,7 @@ extension ConsumerMembership: GroupCoded {
     func write(to writer: inout ByteWriter) {
         writer.put(epoch, topics.values.sorted { $0.name < $1.name }, UInt32(members.count))
         var previous: ConsumerMember?
-        for member in members.values.sorted(by: { $0.id < $1.id }) {
+        for member in members.values {
             member.write(to: &writer, after: previous)
             previous = member
         }
@@ -350,11 +359,11 @@ extension ConsumerMembership: GroupCoded {
     /// Writes the members' Kafka fields, in the order of the members. Version 2 of a group's record has them after the
     /// members.
     func writeKafkaMembers(to writer: inout ByteWriter) {
-        for member in members.values.sorted(by: { $0.id < $1.id }) { writer.put(member.kafka, member.gained) }
+        for member in members.values { writer.put(member.kafka, member.gained) }
     }
 
     mutating func readKafkaMembers(from reader: inout ByteReader) -> Bool {
-        for id in members.keys.sorted() {
+        for id in members.values.map(\.id) {
             guard let (member, gained) = reader.take(KafkaMember?.self, PartitionSet.self) else { return false }
             members[id]?.kafka = member
             members[id]?.gained = gained
@@ -424,19 +433,17 @@ extension ConsumerMembership {
     /// The records of the members that differ from those of `old`, by id. Nil deletes a record.
     func memberRecords(changedSince old: Self) -> [(id: String, record: [UInt8]?)] {
         guard hasMemberRecords else { return [] }
-        let before = old.hasMemberRecords ? old.members : [:]
-        // Equal Unicode strings may differ in their bytes, and so in their keys.
-        func twin(of member: ConsumerMember, in others: [String: ConsumerMember]) -> ConsumerMember? {
-            others[member.id].flatMap { $0.id.utf8.elementsEqual(member.id.utf8) ? $0 : nil }
-        }
-        var (changes, stayed): ([(id: String, record: [UInt8]?)], Int) = ([], 0)
-        for member in members.values {
-            let (stored, earlier) = (member.stored(groupEpoch: epoch), twin(of: member, in: before))
-            if earlier != nil { stayed += 1 }
-            if earlier?.stored(groupEpoch: old.epoch) != stored { changes.append((member.id, stored.record)) }
-        }
-        if stayed < before.count {
-            for member in before.values where twin(of: member, in: members) == nil { changes.append((member.id, nil)) }
+        var changes: [(id: String, record: [UInt8]?)] = []
+        let before = old.hasMemberRecords ? old.members : MemberTable()
+        // A record depends on the group's epoch too.
+        members.compare(with: before, all: epoch != old.epoch) { was, now in
+            var earlier = was?.stored(groupEpoch: old.epoch)
+            // Equal Unicode strings may differ in their bytes, and so in their keys.
+            if let was, now?.id.utf8.elementsEqual(was.id.utf8) != true {
+                changes.append((was.id, nil))
+                earlier = nil
+            }
+            if let now = now?.stored(groupEpoch: epoch), now != earlier { changes.append((now.id, now.record)) }
         }
         return changes.sorted { $0.id.utf8.lexicographicallyPrecedes($1.id.utf8) }
     }
