@@ -59,9 +59,9 @@ import Testing
             -> FetchedPartitions
         {
             FetchedPartitions(
-                reading: [.success(partition)],
+                reading: [.success(.init(partition, nil))],
                 at: [FetchPosition(topic: "events", partition: 0, offset: offset, maxBytes: maxBytes)], from: origin,
-                isolation: .uncommitted, confirmed: [], pool: pool, term: { _ in 1 }
+                isolation: .uncommitted, confirmed: [], pool: pool
             ) { Issue.record("the log is whole: \($1)") }
         }
 

@@ -1,6 +1,7 @@
 // One read over many partitions with one budget of bytes, and one wait for more records in any of them. A wait holds no
 // records, and must never miss a batch that was committed after the read began.
 package import Cluster
+import Raft
 import SegmentedLog
 import Synchronization
 
@@ -33,6 +34,18 @@ package struct FetchedPartitions: Sendable {
         /// The term of the leader that this replica follows or is; nil if it can't serve the partition.
         package let term: UInt64?
         package let batches: Result<FetchedBatches, RequestError>
+    }
+
+    /// The replica that serves a position.
+    struct Replica: Sendable {
+        let local: Partition
+        /// Its Raft term, which is ahead of its entries while its disk hangs.
+        let term: UInt64
+        let isLeader: Bool
+
+        init(_ local: Partition, _ status: GroupStatus?) {
+            (self.local, term, isLeader) = (local, status?.term ?? 0, status?.role == .leader)
+        }
     }
 
     /// The most batches that one fetch reads and then finds too large for its limit. Each has cost a read, so the later
@@ -75,10 +88,9 @@ package struct FetchedPartitions: Sendable {
     /// - Parameters:
     ///   - pool: keeps the next batches of the partitions that were read to their end.
     ///   - confirmed: the partitions whose leader a majority has confirmed. Only these know their end.
-    ///   - term: a partition's Raft term, which is ahead of its entries while its disk hangs.
     init(
-        reading sources: [Result<Partition, RequestError>], at positions: [FetchPosition], from origin: Source,
-        isolation: Isolation, confirmed: Set<GroupID>, pool: RecentBatchPool, term: (GroupID) -> UInt64?,
+        reading sources: [Result<Replica, RequestError>], at positions: [FetchPosition], from origin: Source,
+        isolation: Isolation, confirmed: Set<GroupID>, pool: RecentBatchPool,
         damaged: (GroupID, SegmentedLogError) -> Void
     ) {
         self.isolation = isolation
@@ -89,7 +101,8 @@ package struct FetchedPartitions: Sendable {
             let window = windows.removeValue(forKey: parts.count)
             switch source {
             case .failure(let error): parts.append(Part(term: nil, batches: .failure(error)))
-            case .success(let local):
+            case .success(let replica):
+                let local = replica.local
                 marks.append((local, local.readableBytes(for: isolation)))
                 let batches = Result { () throws(RequestError) in
                     let found = try read(local, at: position, from: origin, window, damaged)
@@ -97,7 +110,7 @@ package struct FetchedPartitions: Sendable {
                     guard confirmed.contains(local.group), local.isBeyondLog(position.offset) else { return found }
                     throw local.outside(position.offset, found)
                 }
-                parts.append(Part(term: max(local.appliedTerm, term(local.group) ?? 0), batches: batches))
+                parts.append(Part(term: max(local.appliedTerm, replica.term), batches: batches))
             }
         }
     }
@@ -105,14 +118,14 @@ package struct FetchedPartitions: Sendable {
     /// Collects the windows that were read ahead. If the backend gains from it, reads the others all at once.
     /// - Returns: the windows by the place of their partitions.
     private static func windows(
-        _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ isolation: Isolation,
+        _ sources: [Result<Replica, RequestError>], _ positions: [FetchPosition], _ isolation: Isolation,
         from origin: Source
     ) -> [Int: ReadWindow] {
         guard case .disk(var left, let ahead) = origin else { return [:] }
         var windows: [Int: ReadWindow] = [:]
         var (places, reads): ([Int], [SegmentedLog.OffsetRead]) = ([], [])
         for (place, (source, position)) in zip(sources, positions).enumerated() where left > 0 {
-            guard case .success(let local) = source, position.offset < local.end(for: isolation),
+            guard let local = try? source.get().local, position.offset < local.end(for: isolation),
                 position.offset >= local.baseEnd, !local.recent.holds(position.offset)
             else { continue }
             if let window = ahead.window(at: ReadsAhead.Place(group: local.group, offset: position.offset)) {

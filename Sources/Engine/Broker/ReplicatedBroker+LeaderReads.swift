@@ -19,6 +19,8 @@ package struct TermEnd: Hashable, Sendable {
 }
 
 extension ReplicatedBroker {
+    private typealias Source = Result<FetchedPartitions.Replica, RequestError>
+
     /// Returns nil unless this node leads the partition and has applied an entry of its own term. Does not wait.
     package func leadership(topic: String, partition: UInt32) -> Leadership? {
         guard let local = topics.partition(partition, of: topic), let status = statuses.status(of: local.group),
@@ -68,16 +70,16 @@ extension ReplicatedBroker {
         }
     }
 
-    private func source(of position: FetchPosition) -> Result<Partition, RequestError> {
+    private func source(of position: FetchPosition) -> Source {
         var topic: TopicRecord?
         return source(of: position, lastTopic: &topic)
     }
 
     /// - Parameter lastTopic: that of the previous position, because a request names hundreds of a topic's partitions.
-    private func source(of position: FetchPosition, lastTopic: inout TopicRecord?) -> Result<Partition, RequestError> {
+    private func source(of position: FetchPosition, lastTopic: inout TopicRecord?) -> Source {
         let (topic, number): (String, UInt32) = (position.topic, position.partition)
         if let id = position.repeatsReadOf {
-            return topics.partition(GroupID(rawValue: id)).map { .success($0) }
+            return topics.partition(GroupID(rawValue: id)).map { .success(.init($0, statuses.status(of: $0.group))) }
                 ?? .failure(.unavailable("\(topic)-\(number) has left this node"))
         }
         if lastTopic?.name.utf8.elementsEqual(topic.utf8) != true {
@@ -89,45 +91,47 @@ extension ReplicatedBroker {
         guard let group = lastTopic?.group(of: number) else {
             return .failure(.invalid(.unknownTopic, "there is no partition \(number) of a topic \(topic.excerpt)"))
         }
+        let status = statuses.status(of: group)
         // A follower that is cut off would let its reader wait for records that only other replicas get.
-        let replica = position.replica == .any && statuses.status(of: group)?.leader != nil ? ReadReplica.any : .leader
+        let replica = position.replica == .any && status?.leader != nil ? ReadReplica.any : .leader
         return Result { () throws(RequestError) in
-            try readable(group, topic, number, from: replica, offset: position.offset)
+            try .init(readable(group, with: status, topic, number, from: replica, offset: position.offset), status)
         }
     }
 
-    private func followsCompacted(_ local: Partition) -> Bool {
-        statuses.status(of: local.group)?.role != .leader && topics.record(local.topic)?.settings.compacts == true
+    private func followsCompacted(_ replica: FetchedPartitions.Replica) -> Bool {
+        !replica.isLeader && topics.record(replica.local.topic)?.settings.compacts == true
     }
 
     /// The group that must be confirmed before a read from this source is answered.
-    private func doubt(_ source: Result<Partition, RequestError>, at position: FetchPosition) -> GroupID? {
+    private func doubt(_ source: Source, at position: FetchPosition) -> GroupID? {
         switch source {
         case .success where position.repeatsReadOf != nil: nil
-        case .success(let local): local.isBeyondLog(position.offset) || followsCompacted(local) ? local.group : nil
+        case .success(let replica):
+            replica.local.isBeyondLog(position.offset) || followsCompacted(replica) ? replica.local.group : nil
         case .failure(.invalid(.unknownTopic, _)): GroupID.controller
         case .failure: nil
         }
     }
 
     private func collect(
-        _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ origin: FetchedPartitions.Source,
+        _ sources: [Source], _ positions: [FetchPosition], _ origin: FetchedPartitions.Source,
         _ isolation: Isolation, confirmed: Set<GroupID>
     ) -> FetchedPartitions {
         FetchedPartitions(
-            reading: sources, at: positions, from: origin, isolation: isolation, confirmed: confirmed, pool: recent,
-            term: { statuses.status(of: $0)?.term }
+            reading: sources, at: positions, from: origin, isolation: isolation, confirmed: confirmed, pool: recent
         ) { group, damage in
             inbox.post(.run { $0.noteDamage(of: group, "\(damage)") }, lane: .control)
         }
     }
 
     private func read(
-        _ sources: [Result<Partition, RequestError>], _ positions: [FetchPosition], _ maxBytes: Int,
+        _ sources: [Source], _ positions: [FetchPosition], _ maxBytes: Int,
         _ isolation: Isolation, confirmed: Set<GroupID>, _ completion: @escaping @Sendable (FetchedPartitions) -> Void
     ) {
         var (needsDisk, size) = (false, ReadSize())
-        for case (.success(let local), let position) in zip(sources, positions) {
+        for case (.success(let replica), let position) in zip(sources, positions) {
+            let local = replica.local
             let end = local.knownOffsets.map { isolation == .committed ? $0.stableOffset : $0.highWatermark }
             if let end, position.offset >= end { continue }
             needsDisk = true

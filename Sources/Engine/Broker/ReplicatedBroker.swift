@@ -260,7 +260,14 @@ package final class ReplicatedBroker: BrokerService {
     func readable(
         _ group: GroupID, _ topic: String, _ number: UInt32, from replica: ReadReplica, offset: UInt64 = 0
     ) throws(RequestError) -> Partition {
-        guard let status = statuses.status(of: group) else {
+        try readable(group, with: statuses.status(of: group), topic, number, from: replica, offset: offset)
+    }
+
+    func readable(
+        _ group: GroupID, with status: GroupStatus?, _ topic: String, _ number: UInt32, from replica: ReadReplica,
+        offset: UInt64
+    ) throws(RequestError) -> Partition {
+        guard let status else {
             if let outage = statuses.outage(of: group) { throw outage.error }
             if let elsewhere = holder(of: number, in: topics.record(topic)) { throw .notLeader(leader: elsewhere) }
             throw Self.opening(topic, number)
