@@ -135,6 +135,24 @@ import Testing
         wait.cancel()
     }
 
+    @Test func onlyPartitionsWithRecordsAreReadAgainAfterAWait() throws {
+        let run = try Run(partitions: 4)
+        try run.produce(to: 1)
+        var fetched = try run.fetch([0, 0, 0, 0])
+        fetched.dropBatches()
+        try run.produce(to: 3, times: 2)
+        let places = fetched.outdatedPlaces
+        #expect(places == [1, 3])
+        let broker = try #require(try run.leader().node?.broker)
+        let positions = places.map { FetchPosition(topic: "t", partition: UInt32($0), offset: 0, maxBytes: 1 << 20) }
+        let later = try run.cluster.answer { (done: @escaping SimulatedCluster.Completion<FetchedPartitions>) in
+            broker.fetch(positions, maxBytes: 1 << 20, isolation: .uncommitted) { done(.success($0)) }
+        }.get()
+        let joined = fetched.updated(at: places, by: later)
+        #expect(try joined.parts.map { try $0.batches.get().nextOffset } == [0, 2, 0, 4])
+        #expect(joined.byteCount == 3 * Run.batch.count && joined.outdatedPlaces.isEmpty)
+    }
+
     @Test func aCancelledWaitLeavesNothingBehind() throws {
         let (run, calls) = (try Run(), Calls())
         let partitions = try #require(run.cluster.nodes[0].node?.topics.partitions)

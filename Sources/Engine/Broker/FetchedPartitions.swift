@@ -48,6 +48,9 @@ package struct FetchedPartitions: Sendable {
         }
     }
 
+    /// A partition with its readable bytes before it was read.
+    fileprivate typealias Mark = (partition: Partition, bytes: Int)
+
     /// The most batches that one fetch reads and then finds too large for its limit. Each has cost a read, so the later
     /// partitions are answered without records.
     static let missesMax: Int = 8
@@ -62,8 +65,8 @@ package struct FetchedPartitions: Sendable {
     package internal(set) var grant: MemoryGrant?
     /// Whether committed records were left out. The consumer should then ask again, and not wait.
     package private(set) var isCut: Bool = false
-    /// Each partition with its readable bytes before it was read.
-    private var marks: [(partition: Partition, bytes: Int)] = []
+    /// In the order of the positions; nil where this node serves no partition.
+    private var marks: [Mark?] = []
     private var isolation: Isolation = .uncommitted
     private var missCount: Int = 0
     private var traffic: [(counters: TopicCounters, records: UInt64, bytes: Int)] = []
@@ -83,6 +86,7 @@ package struct FetchedPartitions: Sendable {
 
     package init(failing count: Int, with error: RequestError) {
         parts = Array(repeating: Part(term: nil, batches: .failure(error)), count: count)
+        marks = Array(repeating: nil, count: count)
     }
 
     /// - Parameters:
@@ -100,7 +104,9 @@ package struct FetchedPartitions: Sendable {
         for (source, position) in zip(sources, positions) where !needsDisk {
             let window = windows.removeValue(forKey: parts.count)
             switch source {
-            case .failure(let error): parts.append(Part(term: nil, batches: .failure(error)))
+            case .failure(let error):
+                marks.append(nil)
+                parts.append(Part(term: nil, batches: .failure(error)))
             case .success(let replica):
                 let local = replica.local
                 marks.append((local, local.readableBytes(for: isolation)))
@@ -191,13 +197,38 @@ package struct FetchedPartitions: Sendable {
         for (counters, records, bytes) in traffic { counters.countConsumed(records: records, bytes: bytes) }
     }
 
-    /// Frees the ``parts`` before a wait.
-    package mutating func dropParts() { (parts, traffic, grant) = ([], [], nil) }
+    /// Frees the batches before a wait. Their parts then count among the ``outdatedPlaces``.
+    package mutating func dropBatches() {
+        (traffic, grant) = ([], nil)
+        guard byteCount > 0 else { return }
+        for place in parts.indices where (try? parts[place].batches.get().byteCount) ?? 0 > 0 {
+            parts[place] = Part(term: nil, batches: .failure(.noMemoryForReads))
+        }
+    }
+
+    /// The places of the parts that have failed or were dropped, or whose partitions have got records since the read.
+    package var outdatedPlaces: [Int] {
+        parts.indices.filter { place in
+            guard case .success = parts[place].batches, let mark = marks[place] else { return true }
+            return mark.partition.readableBytes(for: isolation) != mark.bytes
+        }
+    }
+
+    /// Joins this read with a later one of its ``outdatedPlaces``.
+    package func updated(at places: [Int], by later: FetchedPartitions) -> FetchedPartitions {
+        assert(places.count == later.parts.count, "each place was read again")
+        var (all, result) = (self, later)
+        for (index, place) in places.enumerated() {
+            (all.parts[place], all.marks[place]) = (later.parts[index], later.marks[index])
+        }
+        (result.parts, result.marks) = (all.parts, all.marks)
+        return result
+    }
 
     /// Calls `ready` once, on any thread, when the partitions have together committed `bytes` since they were read, or
     /// one of them has left this node. The caller must cancel the wait, at the latest when its own time is over.
     package func wait(forBytes bytes: Int, ready: @escaping @Sendable () -> Void) -> RecordWait {
-        RecordWait(marks, isolation, bytes: bytes, ready: ready)
+        RecordWait(marks.compactMap(\.self), isolation, bytes: bytes, ready: ready)
     }
 }
 
@@ -208,7 +239,7 @@ package final class RecordWait: Sendable {
     private let state: Mutex<(missing: Int, ready: (@Sendable () -> Void)?)>
 
     fileprivate init(
-        _ marks: [(partition: Partition, bytes: Int)], _ isolation: Isolation, bytes: Int,
+        _ marks: [FetchedPartitions.Mark], _ isolation: Isolation, bytes: Int,
         ready: @escaping @Sendable () -> Void
     ) {
         self.isolation = isolation

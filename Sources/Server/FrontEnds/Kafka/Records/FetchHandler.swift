@@ -1,5 +1,5 @@
 // Fetch: reads all partitions of a request with one budget of bytes. If that gives too little, it waits once for more
-// in any of them, and reads again. It keeps no sessions, and no records while it waits.
+// in any of them, and reads those again that have records. It keeps no sessions, and no records while it waits.
 import Broker
 import Cluster
 import FrontEndKit
@@ -15,7 +15,7 @@ struct FetchHandler {
     private static let coarseWaitMillisecondsMin: Int64 = 500
     /// An answer with more bytes of records is sent in chunks.
     private static let wholeBytesMax: Int = 64 * 1024
-    /// About what a running Fetch holds for each partition: the request's entry, a position, and a result or a wait.
+    /// About what a running Fetch holds for each partition: the request's entry, a position, a result and a wait.
     private static let partitionBytes: Int = 256
 
     /// Some clients of older versions, such as kafka-python 2.0 and kafka-go, show a marker as a record.
@@ -85,13 +85,17 @@ struct FetchHandler {
             stateBytes > MemoryBudget.smallBytesMax
             ? MemoryGrant(stateBytes, for: .connections, in: context.memory) : nil
         defer { state?.resize(to: 0) }
-        var fetched = await read()
+        var fetched = await read(positions)
         let missing = min(Int(request.minBytes), max(maxBytes, 1)) - fetched.byteCount
         if missing > 0, request.maxWaitMs > 0, mayWait(after: fetched) {
-            fetched.dropParts()
+            fetched.dropBatches()
             await wait(forBytes: missing, after: fetched)
             context.restartClock()
-            fetched = await read()
+            let places = fetched.outdatedPlaces
+            // Without records, the wait may have ended because this node has lost a partition.
+            fetched =
+                places.isEmpty
+                ? await read(positions) : fetched.updated(at: places, by: await read(places.map { positions[$0] }))
         }
         // A permission may have been revoked meanwhile.
         await context.confirm()
@@ -99,7 +103,7 @@ struct FetchHandler {
         return response(fetched)
     }
 
-    private func read() async -> FetchedPartitions {
+    private func read(_ positions: [FetchPosition]) async -> FetchedPartitions {
         guard let engine else { return FetchedPartitions(failing: 0, with: .unavailable("no topic may be read")) }
         let result = await engine.call(.read) { engine, done in
             engine.broker.fetch(positions, maxBytes: maxBytes, isolation: isolation) { done(.success($0)) }
