@@ -136,8 +136,11 @@ def judge_records(part: Part, writes: list[Outcome], groups: dict[str, Client]) 
 
 def judge_waits(part: Part, plan: Plan, written: Outcome, steps: dict[str, tuple[float, float]]) -> None:
     for name, (begin, end) in steps.items():
-        waits = sorted(seconds for began, seconds in written.waits if begin <= began + seconds and began <= end)
+        during = sorted((seconds, began - begin) for began, seconds in written.waits
+                        if begin <= began + seconds and began <= end)
+        waits = [seconds for seconds, _ in during]
         part.notes.append(f"{len(waits)} writes while {name}: median {waits[len(waits) // 2] * 1000:.0f} ms, "
                           f"p99 {waits[len(waits) * 99 // 100] * 1000:.0f} ms, slowest {waits[-1] * 1000:.0f} ms")
         if plan.is_timed:
-            part.check(f"no write waits over a second while {name}", waits[-1] <= WRITE_SECONDS_MAX, waits[-10:])
+            part.check(f"no write waits over a second while {name}", waits[-1] <= WRITE_SECONDS_MAX,
+                       [f"{seconds:.2f} s at {began:.1f} s" for seconds, began in reversed(during[-10:])])
