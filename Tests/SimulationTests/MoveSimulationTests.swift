@@ -128,6 +128,20 @@ import Testing
         #expect(scene.isSettled)
     }
 
+    @Test func movesPauseWhileWritesAreSlowWhateverTheirRate() throws {
+        let scene = try Scene(seed: 12, nodes: 3, replicas: Array(repeating: [1, 2], count: 120))
+        try scene.throttle(to: 1 << 30)
+        let usual = (scene.cluster.delayMin, scene.cluster.delayMax)
+        (scene.cluster.delayMin, scene.cluster.delayMax) = (150_000_000, 152_000_000)
+        try scene.move(Array(repeating: [1, 2, 3], count: 120))
+        scene.world.run(for: 20 * Self.second)
+        // Four partitions are filled at a time, and each such round is followed by a pause of 2 s.
+        let progress = try scene.progress(at: 3)
+        #expect((85..<120).contains(progress.count), "\(progress)")
+        (scene.cluster.delayMin, scene.cluster.delayMax) = usual
+        #expect(scene.world.run(for: 15 * Self.second) { scene.isSettled })
+    }
+
     @Test func aSnapshotKeepsTheRateToo() throws {
         let snapshots = SnapshotSettings.small
         snapshots.bytesPerSecond.value = 1 << 30

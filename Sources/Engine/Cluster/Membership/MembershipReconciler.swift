@@ -119,7 +119,7 @@ final class MembershipReconciler: HostPart {
                 steps.note(group, change: nil)
             }
         }
-        return areSettled && yields == 0 && steps.isEmpty && !context.isDiskLow && !liveness.lags(member.id)
+        return areSettled && yields == 0 && steps.isIdle && !context.isDiskLow && !liveness.lags(member.id)
     }
 
     /// Whether a partition's move needs only nodes that are up.

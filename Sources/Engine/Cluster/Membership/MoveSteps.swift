@@ -15,6 +15,10 @@ struct MoveSteps {
     /// of milliseconds of processor time however small its partition is, which no rate of bytes can bound.
     static let yieldingAdditionsPerSecond: Double = 2
     static let yieldingAdditionsMax: Double = 8
+    /// Nanoseconds in which a change of members commits on a cluster that is not overloaded. It takes the way of a
+    /// client's write. After a slower one, no move and no transfer begins for ten times the excess, up to `pauseMax`.
+    static let calmTime: UInt64 = 100_000_000
+    static let pauseMax: UInt64 = 2_000_000_000
 
     private var steps: [(group: GroupID, kind: Kind, since: UInt64, newcomer: NodeID?)] = []
     private var limit: Int = countMax
@@ -22,14 +26,17 @@ struct MoveSteps {
     private var additions: Double = yieldingAdditionsMax
     private var refreshedAt: UInt64 = 0
     private var givesWay: Bool = false
+    private var pauseEnd: UInt64 = 0
 
-    var isEmpty: Bool { steps.isEmpty }
+    /// Whether no step is in flight, and none waits for the end of a pause.
+    var isIdle: Bool { steps.isEmpty && refreshedAt >= pauseEnd }
 
     /// The nodes that are being added, once for each partition.
     var newcomers: [NodeID] { steps.compactMap(\.newcomer) }
 
     func admits(_ kind: Kind) -> Bool {
-        steps.count { $0.kind == kind } < limit && (kind != .addition || !givesWay || additions >= 1)
+        guard kind == .change || refreshedAt >= pauseEnd else { return false }
+        return steps.count { $0.kind == kind } < limit && (kind != .addition || !givesWay || additions >= 1)
     }
 
     /// Forgets the steps that have ended.
@@ -39,11 +46,18 @@ struct MoveSteps {
         givesWay = isShort && groups.context.copyPace.throttle == nil
         let seconds = Double(groups.now - exchange(&refreshedAt, with: groups.now)) / 1e9
         additions = min(additions + seconds * Self.yieldingAdditionsPerSecond, Self.yieldingAdditionsMax)
+        var slowest: UInt64 = 0
         steps.removeAll { step in
-            guard groups.now < step.since + Self.stepTime, let group = groups[step.group] else { return true }
-            guard step.kind == .transfer else { return !group.isChangingMembers }
-            return !group.isTransferring && group.core.leader != nil
+            guard let group = groups[step.group] else { return true }
+            let isLate = groups.now >= step.since + Self.stepTime
+            guard step.kind != .transfer else { return isLate || !group.isTransferring && group.core.leader != nil }
+            guard isLate || !group.isChangingMembers else { return false }
+            let end = group.isChangingMembers ? groups.now : max(group.members.changedAt, step.since)
+            slowest = max(slowest, end - step.since)
+            return true
         }
+        guard slowest > Self.calmTime else { return }
+        pauseEnd = max(pauseEnd, groups.now + min(10 * (slowest - Self.calmTime), Self.pauseMax))
     }
 
     /// Counts what a partition has just begun, if anything.
