@@ -210,6 +210,9 @@ import Testing
         #expect(try terms.map { try end($0)?.term } == terms)
         #expect(try end(0)?.offset == 0)
         #expect(try end(terms[2] + 1) == nil)
+        run.cluster.isolated = [try run.leader().member.id]
+        #expect(try end(terms[1])?.offset == 8)
+        #expect(throws: RequestError.self) { try end(terms[2]) }
     }
 
     @Test func everyNodeNamesTheLeaderWithItsTerm() throws {

@@ -160,7 +160,8 @@ extension ReplicatedBroker {
         }
     }
 
-    /// Finds the end of a term, once a majority has confirmed the leader. Completes with nil for a future term.
+    /// Finds the end of a term. Completes with nil for a future term. The ends of earlier terms are committed and never
+    /// change, so only the others wait for a majority to confirm the leader.
     package func end(
         ofTerm term: UInt64, topic: String, partition: UInt32,
         completion: @escaping @Sendable (Result<TermEnd?, RequestError>) -> Void
@@ -168,10 +169,12 @@ extension ReplicatedBroker {
         locate(topic, partition, timeout: Self.confirmationTimeout, completion) { [self] group in
             do throws(RequestError) {
                 let local = try readable(group, topic, partition, from: .leader)
-                confirmEnd(of: local, from: .leader, completion) { [self] confirmed in
-                    let isTaken = blocking.offer { completion(confirmed.end(ofTerm: term)) }
+                let find: @Sendable (Partition) -> Void = { [blocking] local in
+                    let isTaken = blocking.offer { completion(local.end(ofTerm: term)) }
                     if !isTaken { completion(.failure(.tooManyReads)) }
                 }
+                if term < local.appliedTerm { return find(local) }
+                confirmEnd(of: local, from: .leader, completion, find)
             } catch {
                 completion(.failure(error))
             }
