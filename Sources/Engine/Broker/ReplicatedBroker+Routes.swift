@@ -4,6 +4,16 @@ package import Cluster
 import Raft
 import Synchronization
 
+/// How new the routes to known topics must be.
+package enum RouteFreshness: Sendable {
+    /// The controller must confirm them.
+    case confirmed
+    /// The node waits a moment for that, but not for a slow controller or its election.
+    case preferred
+    /// A node that is in contact with the controller answers at once.
+    case known
+}
+
 extension ReplicatedBroker {
     /// Nanoseconds between two looks at the new partitions.
     private static let lookInterval: UInt64 = 5_000_000
@@ -17,9 +27,9 @@ extension ReplicatedBroker {
     ///
     /// Unlike ``describe(topics:waitMilliseconds:completion:)``, it wakes no partition. So it may name a leader that
     /// has just been deposed, and the offsets prove nothing.
-    /// - Parameter mayBeOld: if the node knows the named topics, a slow controller or its election delays nothing.
+    /// - Parameter freshness: it counts only if the node knows all the named topics.
     package func routes(
-        to names: [String], mayBeOld: Bool,
+        to names: [String], _ freshness: RouteFreshness,
         completion: @escaping @Sendable (Result<@Sendable () -> ClusterDescription, RequestError>) -> Void
     ) {
         guard inbox.counters.hearsMajority.load(ordering: .relaxed) else {
@@ -27,16 +37,19 @@ extension ReplicatedBroker {
                 completion(result.map { cluster in { @Sendable in cluster } })
             }
         }
-        let isKnown = mayBeOld && !names.isEmpty && names.allSatisfy { topics.record($0) != nil }
+        let isKnown = freshness != .confirmed && !names.isEmpty && names.allSatisfy { topics.record($0) != nil }
+        let routes: @Sendable () -> ClusterDescription = { [self] in describe(records(named: names)) { _ in true } }
+        if isKnown, freshness == .known, reachesController { return completion(.success(routes)) }
         let timeout = isKnown ? UInt64(Self.shortWaitMilliseconds) * 1_000_000 : Self.confirmationTimeout
         catchUp(timeout: timeout) { [self] result in
-            let counters = inbox.counters
-            let isExcused =
-                isKnown && counters.hearsMajority.load(ordering: .relaxed)
-                && !counters.lacksController.load(ordering: .relaxed) && statuses.outage(of: .controller) == nil
-            if case .failure(let error) = result, !isExcused { return completion(.failure(error)) }
-            completion(.success { [self] in describe(records(named: names)) { _ in true } })
+            if case .failure(let error) = result, !(isKnown && reachesController) { return completion(.failure(error)) }
+            completion(.success(routes))
         }
+    }
+
+    private var reachesController: Bool {
+        inbox.counters.hearsMajority.load(ordering: .relaxed)
+            && !inbox.counters.lacksController.load(ordering: .relaxed) && statuses.outage(of: .controller) == nil
     }
 
     package func awaitLeaders(

@@ -42,6 +42,7 @@ final class KafkaSession: Sendable {
     let localAddress: ListenAddress?
     /// See ``KafkaContext/end``.
     let end: StreamEnd = StreamEnd()
+    let metadataWaits: Mutex<WaitAllowance> = Mutex(WaitAllowance())
     private let origin: RequestOrigin
     private let state: Mutex<State> = Mutex(State())
     /// The times of the first and the last answer in a series that told this connection of a missing leader.
