@@ -1,6 +1,5 @@
 """A cluster grows from three nodes to five and shrinks again, while a producer writes and two groups read."""
 import collections
-import itertools
 import re
 import time
 from typing import Any, NamedTuple
@@ -10,6 +9,8 @@ from harness import LONG_WAIT_SECONDS, Cluster, Failure, Node, Part, wait
 from .resizing_clients import BULK_BYTES, TOPIC, Client, Outcome, consume, produce
 
 SAMPLE_SECONDS: int = 5
+# A node refreshes its counters only from time to time, so a rate is taken over this many samples.
+WINDOW_SAMPLES: int = 5
 TOLERANCE: float = 0.2
 WRITE_SECONDS_MAX: float = 1
 # A step fails if no partition finishes its move for this long.
@@ -17,6 +18,8 @@ STANDSTILL_SECONDS: int = 120
 
 #: The bytes that each node has sent to each other node.
 Traffic = dict[tuple[str, str], float]
+#: The bytes a second that each node "sends" and "receives".
+Rates = dict[tuple[str, str], float]
 
 
 class Plan(NamedTuple):
@@ -70,8 +73,20 @@ def traffic(nodes: list[Node]) -> tuple[float, Traffic]:
                               for peer, count in pattern.findall(node.must("GET", "/metrics").text)}
 
 
+def rates(first: tuple[float, Traffic], second: tuple[float, Traffic]) -> Rates:
+    (begin, before), (end, after) = first, second
+    found: Rates = collections.defaultdict(float)
+    for (sender, receiver), count in after.items():
+        for side in ((sender, "sends"), (receiver, "receives")):
+            found[side] += (count - before.get((sender, receiver), 0)) / (end - begin)
+    return found
+
+
 def move(part: Part, plan: Plan, cluster: Cluster, name: str, verb: str, nodes: list[Node]) -> tuple[float, float]:
     """Changes the members and waits for the moves. Returns when that began and ended."""
+    before = traffic(cluster.nodes)
+    time.sleep(2 * SAMPLE_SECONDS)
+    usual = rates(before, traffic(cluster.nodes))
     first, begin = cluster.nodes[0], time.monotonic()
     for node in nodes:
         first.command("cluster", verb, node.name)
@@ -85,23 +100,21 @@ def move(part: Part, plan: Plan, cluster: Cluster, name: str, verb: str, nodes: 
         samples.append(traffic(cluster.nodes))
         time.sleep(SAMPLE_SECONDS)
     end = time.monotonic()
-    part.check(f"{name} shows its progress", len(estimates) > 4 and estimates[-1][1]["finished"] > 0, estimates[-1:])
+    part.check(f"{name} shows its progress", len(estimates) > WINDOW_SAMPLES + 4 and estimates[-1][1]["finished"] > 0,
+               estimates[-1:])
     asked, moves = estimates[len(estimates) // 4]
     part.notes.append(f"{name} took {end - begin:.0f} s")
     part.notes.append(f"{end - asked:.0f} s before its end, {moves.get('secondsLeft')} s were expected")
-    judge_rate(part, plan, name, samples, document["moveBytesPerSecond"])
+    # All messages between nodes are counted, so those that the clients caused before the moves are taken off.
+    busiest = [max(rate - usual[side] for side, rate in rates(*pair).items())
+               for pair in zip(samples, samples[WINDOW_SAMPLES:], strict=False)]
+    judge_rate(part, plan, name, busiest, document["moveBytesPerSecond"])
     return begin, end
 
 
-def judge_rate(part: Part, plan: Plan, name: str, samples: list[tuple[float, Traffic]], rate: int) -> None:
-    """Counts all messages between nodes. The start and the end have too few moves to fill the rate."""
-    busiest: list[float] = []
-    for (begin, before), (end, after) in itertools.pairwise(samples):
-        rates: dict[tuple[str, str], float] = collections.defaultdict(float)
-        for (sender, receiver), count in after.items():
-            for side in ((sender, "sends"), (receiver, "receives")):
-                rates[side] += (count - before.get((sender, receiver), 0)) / (end - begin)
-        busiest.append(max(rates.values()) / rate)
+def judge_rate(part: Part, plan: Plan, name: str, copied: list[float], rate: int) -> None:
+    """The start and the end have too few moves to fill the rate."""
+    busiest = [each / rate for each in copied]
     middle = busiest[len(busiest) // 5:-(len(busiest) // 5 or 1)]
     mean, shares = sum(middle) / len(middle), " ".join(f"{share:.2f}" for share in busiest)
     part.check(f"{name} stays below its rate", max(busiest) <= 1 + TOLERANCE, shares)
