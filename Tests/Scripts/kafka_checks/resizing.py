@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from harness import LONG_WAIT_SECONDS, Cluster, Failure, Node, Part, wait
 
-from .resizing_clients import BULK_BYTES, TOPIC, Client, Outcome, consume, produce
+from .resizing_clients import BULK_BYTES, TOPIC, Client, Outcome, consume, probe_disk, produce
 
 SAMPLE_SECONDS: int = 5
 # A node refreshes its counters only from time to time, so a rate is taken over this many samples.
@@ -49,14 +49,18 @@ def resizing(part: Part, plan: Plan) -> None:
         if plan.rate:
             first.command("cluster", "throttle", plan.rate)
         steady = Client(produce, bootstrap, plan.partitions, count, None, plan.writes_per_second)
+        probe = Client(probe_disk, cluster.folder / "probe")
         wait("steady writes", lambda: steady.count.value > 200)
         steps = {"growing": move(part, plan, cluster, "growing", "add", newcomers),
                  "shrinking": move(part, plan, cluster, "shrinking", "demote", newcomers),
                  "removing": remove(part, first, newcomers)}
-        written = steady.finish()
+        written, synced = steady.finish(), probe.finish()
         groups["late"] = Client(consume, bootstrap, "late", "consumer")
         judge_records(part, [bulk, written], groups)
         judge_waits(part, plan, written, steps)
+        slowest = sorted((seconds, began - steps["growing"][0]) for began, seconds in synced.waits)[:-4:-1]
+        part.notes.append("the machine's slowest syncs took " + ", ".join(
+            f"{seconds:.2f} s at {began:.0f} s" for seconds, began in slowest))
         errors = [line for node in cluster.nodes for line in node.log.read_text().splitlines()
                   if re.match(r"\S+ +(error|critical)\b", line, re.I) and "was removed" not in line]
         part.check("no node logs an error", not errors, errors)

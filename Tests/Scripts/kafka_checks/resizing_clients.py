@@ -1,6 +1,7 @@
 """The clients of check-resizing. Each has a process of its own, so that none waits for another's interpreter."""
 import multiprocessing
 import os
+import pathlib
 import time
 from collections.abc import Callable
 from typing import Any, NamedTuple
@@ -10,6 +11,7 @@ from harness import LONG_WAIT_SECONDS, Failure
 
 TOPIC: str = "resized"
 BULK_BYTES: int = 10_000
+PROBE_SECONDS: float = 0.1
 _PROCESSES = multiprocessing.get_context("fork")
 
 
@@ -81,4 +83,17 @@ def consume(client: Client, bootstrap: str, group: str, protocol: str) -> Outcom
                 outcome.numbers.append(int(message.key() or -1))
         client.count.value = len(outcome.numbers)
     consumer.close()
+    return outcome
+
+
+def probe_disk(client: Client, path: pathlib.Path) -> Outcome:
+    """Syncs a file ten times a second. Its waits tell a stall of the machine from one of the nodes."""
+    outcome = Outcome([], [], [])
+    with path.open("wb", buffering=0) as file:
+        while not client.stop.is_set():
+            begin = time.monotonic()
+            time.sleep(PROBE_SECONDS)
+            os.pwrite(file.fileno(), b"probe", 0)
+            os.fdatasync(file.fileno())
+            outcome.waits.append((begin, time.monotonic() - begin - PROBE_SECONDS))
     return outcome
