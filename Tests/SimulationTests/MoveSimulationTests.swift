@@ -244,6 +244,19 @@ import Testing
         }
     }
 
+    @Test func aRemovedNodeReportsNoLossOfTheMajority() throws {
+        let cluster = try SimulatedCluster(seed: 13, size: 4)
+        cluster.world.run(for: 4 * Self.second)
+        let removed = try #require(
+            cluster.nodes.first { $0.node?.statuses.all.allSatisfy { $1.role != .leader } == true })
+        let node = try #require(removed.node)
+        _ = try cluster.answer { node.administration.change(.remove(name: removed.member.name), completion: $0) }.get()
+        #expect(cluster.world.run(for: Self.second) { node.broker.describe().members.count == 3 })
+        cluster.isolated = [removed.member.id]
+        cluster.world.run(for: 5 * Self.second)
+        #expect(removed.reports.texts(of: .quorumLost).isEmpty)
+    }
+
     @Test(arguments: [false, true]) func aLeaderYieldsOnlyForALagOfItsOwn(isShared: Bool) throws {
         let cluster = try SimulatedCluster(seed: 9)
         cluster.world.run(for: 6 * Self.second)

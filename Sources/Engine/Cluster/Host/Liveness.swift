@@ -102,7 +102,8 @@ final class Liveness: HostPart {
         let heard = "\(voters.count - silent.count) of \(voters.count) voters are reachable"
         if hasQuorum {
             context.diagnostics.report(.quorumFound, "a majority is back: \(heard)")
-        } else {
+        } else if !desired.isRemoved {
+            // The others stop talking to a removed node, a moment before it ends.
             context.diagnostics.report(
                 .quorumLost,
                 "the majority is lost: \(heard), no contact with \(silent.joined(separator: ", ")); nothing can be "
