@@ -192,3 +192,8 @@ def topics(part: Part, node: Node) -> None:
         by_id = but(messages.delete_topic(name), topics=[{"name": None, "topic_id": made.topic_id}])
         part.check("a topic is deleted by its id", wire.must(by_id).responses[0].name == name)
         expect(part, "its id is gone with it", wire.settle(by_id), UNKNOWN_TOPIC_ID)
+        for software, wanted in (("librdkafka", None), ("apache-kafka-java", "")):
+            wire.must(Message("ApiVersions", {"client_software_name": software, "client_software_version": "1"}))
+            gone = wire.ask(Message("Metadata", {"topics": by_id.fields["topics"]})).topics[0]
+            part.check(f"{software} gets the name that it needs for a deleted id",
+                       (gone.error_code, gone.name) == (UNKNOWN_TOPIC_ID, wanted), gone)

@@ -215,7 +215,7 @@ struct MetadataHandler {
         var seen: Set<KafkaUUID> = []
         return ids.filter { seen.insert($0).inserted }.map { id in
             if let topic = visible[id] { return entry(topic, view) }
-            var unknown = entry(named: nil, .unknownTopicID)
+            var unknown = entry(named: context.session.nameOfUnknownTopic, .unknownTopicID)
             unknown.id = id
             return unknown
         }

@@ -48,6 +48,7 @@ final class KafkaSession: Sendable {
     /// The times of the first and the last answer in a series that told this connection of a missing leader.
     private let missedLeaders: Mutex<ClosedRange<UInt64>?> = Mutex(nil)
     private let isLibrdkafka: Atomic<Bool> = Atomic(false)
+    private let isApacheJava: Atomic<Bool> = Atomic(false)
     private let proofs: Mutex<TransactionProofs> = Mutex(TransactionProofs(connectedAt: MonotonicClock.now()))
 
     init(_ server: KafkaServer, _ connection: AcceptedConnection, localAddress: SocketAddress?) {
@@ -79,7 +80,12 @@ final class KafkaSession: Sendable {
     func note(software name: String) {
         isLibrdkafka.store(
             name.hasPrefix("confluent") || name.hasSuffix("rdkafka") || name.hasPrefix("rdkafka"), ordering: .relaxed)
+        isApacheJava.store(name == "apache-kafka-java", ordering: .relaxed)
     }
+
+    /// The name of a topic whose id is unknown. Kafka gives none, and librdkafka then forgets the id. But Java's
+    /// consumer fails on that, and never takes another topic of its pattern.
+    var nameOfUnknownTopic: String? { isApacheJava.load(ordering: .relaxed) ? "" : nil }
 
     /// The producer that has last added to a transaction, if the client is librdkafka.
     var librdkafkaProducer: Int64? {
