@@ -71,13 +71,16 @@ struct MetadataHandler {
         }
         if refusals.values.contains(Self.codes.unavailable) { return withoutAnswer() }
         let allowed = names.filter { refusals[$0] == nil }
-        var (view, isCurrent) = await describe(ids.isEmpty ? allowed : [])
+        // An id that this node does not know needs a confirmed view of all topics.
+        let known = ids.compactMap { context.services.topicName($0.low) }
+        let wanted = known.count == ids.count ? allowed + known : []
+        var (view, isCurrent) = await describe(wanted)
         let missing = allowed.filter { view.topic(named: $0) == nil && !Self.internalTopics.contains($0) }
         let isComplete = missing.isEmpty && Set(ids).isSubset(of: view.cluster.topics.lazy.map(view.id(of:)))
         guard isCurrent || isComplete && mayAnswerFromOldView else { return withoutAnswer() }
         if !missing.isEmpty, request.allowAutoTopicCreation, context.services.settings.createsTopics {
             refusals.merge(await create(missing)) { first, _ in first }
-            (view, isCurrent) = await describe(ids.isEmpty ? allowed : [], areNew: true)
+            (view, isCurrent) = await describe(wanted, areNew: true)
             // Some clients read only the topic's error code. A code is safe here, because no consumer has a position in
             // a new topic.
             for name in missing where refusals[name] == nil {
