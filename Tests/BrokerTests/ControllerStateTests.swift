@@ -44,6 +44,18 @@ import Testing
         func holders(_ name: String) -> [[NodeID]] { state.record(named: name)?.partitions.map(\.replicas) ?? [] }
     }
 
+    @Test(arguments: 1...UInt32(3)) func aRackThatIsDownGetsOnlyAMinorityOfEachNewPartition(factor: UInt32) {
+        var fed = Fed(["a1", "a2", "b1", "b2", "c1"])
+        let members = fed.state.membership.members.map(\.member)
+        for member in members { fed.apply(.topics(.rack(member.id, String(member.name.prefix(1))))) }
+        let down = members.filter { $0.name == "c1" }.map(\.id)
+        let create = TopicCommand.create(name: "t", partitions: 6, replicationFactor: factor, settings: TopicSettings())
+        #expect(fed.error(.topics(.avoiding(down, create))) == nil)
+        let holders = fed.holders("t")
+        #expect(holders.map { Set($0.map(fed.state.rack)).count } == Array(repeating: Int(factor), count: 6))
+        #expect(holders.allSatisfy { $0.contains(down[0]) == (factor == 3) })
+    }
+
     @Test func aChosenPlacementOutlastsChangesOfMembersUntilABalance() throws {
         var fed = Fed(["a", "b", "c"])
         let (a, b, c) = (Self.founder("a").id, Self.founder("b").id, Self.founder("c").id)

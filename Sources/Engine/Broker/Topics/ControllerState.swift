@@ -246,9 +246,8 @@ package struct ControllerState: Hashable, Sendable {
     ) {
         var places = given
         if !topic.isEverywhere, given.isEmpty {
-            let (voters, up) = (membership.voters, membership.voters.filter { !down.contains($0) })
-            let standIns = voters.filter(down.contains).prefix(max(Int(topic.replicationFactor) - up.count, 0))
-            let placement = placement(on: up + standIns, without: topic.id)
+            let nodes = candidates(for: Int(topic.replicationFactor), avoiding: down)
+            let placement = placement(on: nodes, without: topic.id)
             let known = topic.partitions.map { $0.replicas.compactMap(placement.number) }
             let plan = placement.arranged(
                 known + Array(repeating: [], count: Int(count)), fixed: known.count,
@@ -271,6 +270,20 @@ package struct ControllerState: Hashable, Sendable {
     }
 
     // MARK: placement
+
+    /// The voters for new partitions. One that is down is among them if the others are too few, or if it adds a rack
+    /// and each partition keeps a live majority.
+    private func candidates(for factor: Int, avoiding down: [NodeID]) -> [NodeID] {
+        func rackCount(_ nodes: [NodeID]) -> Int {
+            Set(nodes.compactMap { racks[$0] }).count + nodes.count { racks[$0] == nil }
+        }
+        let up = membership.voters.filter { !down.contains($0) }
+        var nodes = up
+        for node in membership.voters where down.contains(node) && nodes.count - up.count < (factor - 1) / 2 {
+            if rackCount(nodes) < min(factor, rackCount(nodes + [node])) { nodes.append(node) }
+        }
+        return nodes + membership.voters.filter { !nodes.contains($0) }.prefix(max(factor - nodes.count, 0))
+    }
 
     /// The load of all topics but one.
     private func placement(on nodes: [NodeID], without id: UInt64) -> Placement {
