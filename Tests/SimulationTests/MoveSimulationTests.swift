@@ -225,6 +225,17 @@ import Testing
         #expect(scene.isSettled)
     }
 
+    @Test func replicasThatWaitForTheirMovesAreNotShownWithoutALeader() throws {
+        let scene = try Scene(seed: 14, nodes: 2, replicas: Array(repeating: [1], count: 12))
+        for partition in 0..<UInt32(12) { try scene.fill(partition, at: 1, batches: 10, of: 10_000) }
+        try scene.throttle(to: 1024)
+        try scene.move(Array(repeating: [1, 2], count: 12))
+        scene.world.run(for: 6 * Self.second)
+        let administration = try #require(scene.cluster.nodes[1].node).administration
+        let groups = try scene.cluster.answer { administration.overview(completion: $0) }.get().groups
+        #expect(groups.count > 12 && groups.allSatisfy { $0.leader != nil })
+    }
+
     @Test func newPartitionsAvoidANodeThatIsDownAndTakeWritesOnceAwaited() throws {
         let scene = try Scene(seed: 8, nodes: 3, replicas: [[1]])
         scene.cluster.nodes[2].crash()

@@ -31,12 +31,13 @@ package final class ReplicatedAdministration: ClusterAdministration {
         let (clusterID, members) = (clusterID, members)
         var moves = MoveProgress(of: topics.records, statuses)
         moves.finishedPerSecond = history.finishedPerSecond
-        ask(completion) { [moves] host in
+        ask(completion) { [moves, statuses] host in
             var overview = ClusterOverview(
                 clusterID: clusterID, membership: members.current,
                 groups: host.groupMemberships.map {
                     GroupOverview(
-                        group: $0.group, leader: $0.leader, term: $0.term, configuration: $0.configuration)
+                        group: $0.group, leader: $0.leader ?? statuses.announcedLeader(of: $0.group), term: $0.term,
+                        configuration: $0.configuration)
                 }, outages: host.allOutages, heard: host.heardMembers,
                 lackingRoom: host.membersLackingRoom,
                 featureLevel: host.inbox.featureLevel.load(ordering: .relaxed),

@@ -61,6 +61,12 @@ package final class StatusTable: Sendable {
         return told
     }
 
+    /// The leader for a replica that knows none itself, as one that moves here or away. A replica that has lost its
+    /// leader has dropped that leader's announcement.
+    package func announcedLeader(of group: GroupID) -> NodeID? {
+        newestLeader(of: group).flatMap { $0.isLost ? nil : $0.leader }
+    }
+
     /// Records that contact with a peer is lost. Its announcements stay as hints, because clients may still reach it.
     package func noteLoss(of peer: NodeID) {
         leaderTable.withLock { table in
