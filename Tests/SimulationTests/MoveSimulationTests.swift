@@ -124,6 +124,7 @@ import Testing
         #expect((40...50).contains(progress.count), "\(progress)")
         #expect((15...30).contains(progress.secondsLeft(at: MoveProgress.usualRate)), "\(progress)")
         try scene.throttle(to: 1 << 20)
+        #expect(try scene.progress(at: 1).secondsLeft(at: 1 << 20) < 10)
         runBusy(seconds: 6)
         #expect(scene.isSettled)
     }

@@ -69,7 +69,10 @@ final class ControllerKeeper: Sendable {
                     moves.note($0)
                     partitions.take($0, on: host)
                 },
-                throttled: { [unowned host] in host.adoptCopyRate($0) }))
+                throttled: { [unowned host, moves] in
+                    moves.restart()
+                    host.adoptCopyRate($0)
+                }))
         opened.group.start(.controller, on: host, machine: machine, durability: opener.options.durability)
         return machine
     }

@@ -37,6 +37,9 @@ final class MoveHistory: Sendable {
         }
     }
 
+    /// Forgets the moves so far, because the rate has changed.
+    func restart() { state.withLock { $0.finished = [:] } }
+
     /// Nil if too few moves have finished lately.
     var finishedPerSecond: Double? {
         let now = second
