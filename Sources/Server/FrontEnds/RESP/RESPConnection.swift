@@ -26,7 +26,7 @@ final class RESPConnection: StreamHandler {
     private(set) var intake: Intake = .open
     /// Set after an ``InputOverflow``: the commands that are dropped and have not got their error yet. Each needs one,
     /// because redis-py reports no error of a pipeline unless it can read all replies.
-    private var refusedCount: Int?
+    private(set) var refusedCount: Int?
     /// The store has given answers that are not written yet.
     private var hasNewAnswers: Bool = false
 
@@ -115,16 +115,6 @@ extension RESPConnection {
         (refusedCount, held, intake) = (0, nil, .open)
         transaction.reset()
     }
-
-    /// Answers the whole pipeline that has begun, because a client would send all of it again.
-    func drain() {
-        flow.channel?.eventLoop.assumeIsolated().scheduleTask(in: RESPLimits.pipelineAtStopMax) { [weak self] in
-            self?.end()
-        }
-    }
-
-    /// Ends the connection after its answers. The commands that wait to start get errors first.
-    func end() { flow.proceed { if intake == .open, refusedCount == nil { flow.finish() } else { refuseInput() } } }
 
     func didSend(_ bytes: Int) { if refusedCount != nil { flow.proceedLater() } }
 
