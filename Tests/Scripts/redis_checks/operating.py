@@ -2,6 +2,7 @@
 import contextlib
 import pathlib
 import re
+import socket
 
 import redis
 from harness import HOST, WAIT_SECONDS, Node, Part
@@ -17,7 +18,7 @@ SLOW_SCRIPT: str = "local t = os.clock() while os.clock() - t < 0.05 do end"
 def operating(part: Part) -> None:
     with (servers.strata(part, 1, "--threads", "3", "--memory", "1GiB") as (node,),
           redis.Redis(HOST, node.ports["resp"], socket_timeout=WAIT_SECONDS, client_name="operator") as client):
-        for check in (_clients, _slow_log, _memory, _keep_alive):
+        for check in (_clients, _greedy_client, _slow_log, _memory, _keep_alive):
             part.step(check, node, client)
 
 
@@ -34,6 +35,18 @@ def _clients(part: Part, node: Node, client: redis.Redis) -> None:
         address = client.client_list(client_id=[str(others[0].call("CLIENT", "ID").value)])[0]["addr"]
         equal(part, "CLIENT KILL by address", [client.client_kill(address), others[0].call("PING").kind],
               [True, "closed"])
+
+
+def _greedy_client(part: Part, node: Node, client: redis.Redis) -> None:
+    def is_listed() -> bool:
+        return any(line["name"] == "greedy" and int(line["omem"]) for line in client.client_list())
+
+    client.set("large", bytes(1_000_000))
+    with socket.create_connection((HOST, node.ports["resp"])) as greedy:
+        greedy.sendall(b"CLIENT SETNAME greedy\r\n" + b"GET large\r\n" * 2000)
+        part.eventually("CLIENT LIST shows unread answers", is_listed)
+        client.execute_command("CLIENT", "KILL", "NAME", "greedy")
+        part.eventually("CLIENT KILL ends a client that reads nothing", lambda: not is_listed())
 
 
 def _slow_log(part: Part, _: Node, client: redis.Redis) -> None:

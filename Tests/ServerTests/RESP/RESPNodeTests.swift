@@ -324,6 +324,19 @@ private final class Listener {
         #expect(try ids("", listener, on: asker) == [2])
     }
 
+    @Test(arguments: [true, false]) func aKilledPipelineThatIsStillArrivingIsAnsweredToItsEnd(goesOn: Bool) throws {
+        let listener = try Listener()
+        let (writer, asker) = (try listener.connect(), try listener.connect())
+        #expect(try listener.codes("INCR a\r\nINC", on: writer) == [":1"])
+        #expect(try listener.ask("CLIENT KILL ID 1", on: asker) == ":1")
+        if goesOn {
+            #expect(try listener.codes("R a\r\nINCR a\r\n", on: writer) == ["-ERR", "-ERR"])
+        } else {
+            listener.wait(milliseconds: 600)
+        }
+        #expect(try listener.ask("GET a", on: asker) == "1" && !writer.isActive)
+    }
+
     @Test func theSlowLogShowsCommandsOnKeysAndNoPassword() throws {
         let listener = try Listener()
         let client = try listener.connect()
