@@ -218,6 +218,24 @@ private final class Listener {
         #expect(try listener.ask("INCR a", on: client) == ":1")
     }
 
+    @Test func aFollowerWithAFullDiskSendsItsClientsAway() throws {
+        let listener = try Listener()
+        let client = try listener.discovered()
+        listener.status.change { $0.disk = .full }
+        listener.wait(milliseconds: 1000)
+        #expect(try listener.ask(Listener.discovery, on: listener.connect()) == "*-1")
+        #expect(try listener.codes("GET a\r\n", on: client) == ["-READONLY"])
+    }
+
+    @Test func aFollowerNamesItselfOnlyOnceItHasCaughtUp() throws {
+        let listener = try Listener()
+        for lag in ["the keys are behind", nil] {
+            listener.status.change { $0.lag = lag }
+            #expect(
+                try listener.ask(Listener.discovery, on: listener.connect()) == (lag == nil ? Listener.address : "*-1"))
+        }
+    }
+
     @Test func anUnhealthyLeaderKeepsItsClients() throws {
         let listener = try Listener()
         let client = try listener.discovered()

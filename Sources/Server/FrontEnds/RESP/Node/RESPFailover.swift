@@ -62,6 +62,7 @@ final class RESPFailover: Sendable {
     var standing: Standing {
         if outlook.isStopping() { return .away(problem: "the node stops") }
         let status = node.status()
+        if status.isHealthy, !status.isLeader, let lag = status.lag { return .away(problem: lag) }
         if status.takesClients { return .serving }
         guard status.isStarting || state.withLock({ $0.isOut }) else { return .undecided }
         return .away(problem: status.problem ?? status.state)
@@ -113,7 +114,8 @@ final class RESPFailover: Sendable {
 extension NodeStatus {
     /// A leader that is unhealthy hands over if another node is better off. While it leads, its trouble is that of all
     /// nodes, and clients have nowhere else to go.
-    fileprivate var takesClients: Bool { isHealthy || isLeader && state != "failed" }
+    /// A follower with a full disk counts as healthy, but it falls behind and then refuses reads.
+    fileprivate var takesClients: Bool { isHealthy && disk != .full || isLeader && state != "failed" }
 
     var isStarting: Bool { state == "starting" || state == "forming" }
 }
