@@ -189,10 +189,10 @@ private final class Listener {
         listener.wait(milliseconds: 1100)
         #expect(
             try [writer, reader, other].map { try listener.codes("", on: $0) } == [["-UNKNOWN"], ["-TRYAGAIN"], []])
-        // The store may still answer the first write, so the connection stays out of use.
+        // The store may still answer the first write, so the connection ends.
         listener.setHealthy(true)
         listener.wait(milliseconds: 100)
-        #expect(try listener.codes("INCR a\r\n", on: writer) == ["-READONLY"])
+        #expect([writer, reader, other].map(\.isActive) == [false, false, true])
     }
 
     @Test func aPipelineThatMayHaveWrittenIsAnsweredToItsEnd() throws {

@@ -59,9 +59,12 @@ struct RESPAdmission {
 
     mutating func noteGivenUp() { hasGivenUp = true }
 
-    /// Call it when the node serves again.
-    mutating func readmit() {
-        if case .dismissed = refusal, !hasGivenUp { set(nil) }
+    /// Call it when the node serves again. A pipeline that may still be arriving stays refused.
+    /// - Returns: true if the connection has given up, and should end before its client uses it again.
+    mutating func readmit(now: NIODeadline) -> Bool {
+        if case .endingPipeline(_, let last) = refusal, now - last < RESPPipeline.pauseTime { return false }
+        if isDismissed, !hasGivenUp { set(nil) }
+        return isDismissed
     }
 
     /// The answer to a command that needs the store, unless ``isOpen``.

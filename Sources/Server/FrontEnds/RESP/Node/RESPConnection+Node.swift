@@ -151,7 +151,10 @@ extension RESPConnection {
     /// Sends the client away if the node can't serve it, or lets it stay again. Its requests in flight get their errors
     /// now, because a node that is cut off would keep them for seconds.
     func followStanding() {
-        guard information.failover.dismisses(flow.channel?.remoteAddress) else { return admission.readmit() }
+        guard information.failover.dismisses(flow.channel?.remoteAddress) else {
+            if admission.readmit(now: loopTime), parser.bufferedBytes == 0 { flow.proceed(after: flow.finish) }
+            return
+        }
         guard flow.takesAnswers, !admission.isDismissed else { return }
         admission.dismiss(now: loopTime, isInPipeline: mayBeInPipeline)
         guard answers.inFlight > 0 else { return }
