@@ -252,6 +252,13 @@ public struct ScenarioResult: Codable, Hashable, Sendable {
     package var replay: ReplaySummary?
     /// The durability that the load asked for, as in ``RunIdentity/durability``; nil if it is the run's.
     package var durability: String?
+    /// The name of the load that has this row, which is also that of its first row and of its series; nil in suites,
+    /// and in runs of older versions.
+    package var load: String?
+    /// The workload of that load, such as `kv_a`.
+    package var workload: String?
+    /// The thresholds that the user set for this row, in the syntax of ``Objective``.
+    package var thresholds: [String]?
     /// The noise during the window; nil when unknown, and in runs of older versions.
     package var noise: WindowNoise?
     /// How much the figure varied within its window, as a share of it; nil when unknown. See ``FigureVerdict``.

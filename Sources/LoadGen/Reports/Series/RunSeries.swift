@@ -61,6 +61,8 @@ public struct ScenarioSeries: Codable, Hashable, Sendable {
     public var stepSeconds: Double?
     /// The intervals, oldest first.
     public private(set) var points: [ScenarioPoint] = []
+    /// In order of time; nil if there were none, and in runs of older versions.
+    package var gaps: [AnswerGap]?
 
     /// Creates an empty series for a scenario.
     public init(scenario: String, loop: ScenarioResult.Loop? = nil, stepSeconds: Double? = nil) {
