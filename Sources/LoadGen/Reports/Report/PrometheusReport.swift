@@ -3,37 +3,83 @@
 internal import Telemetry
 
 /// Rendering of run.prom.
-public enum PrometheusReport {
-    typealias Labels = [(name: String, value: String)]
+public struct PrometheusReport {
+    private typealias Labels = [(name: String, value: String)]
+
+    private let report: RunReport
+    private let identity: Labels
+    private var text: PrometheusText = PrometheusText()
 
     /// Returns the report in the Prometheus text format.
     public static func render(_ report: RunReport) -> String {
-        var text = PrometheusText()
-        let identity = report.identity.metricLabels
-        run(report, identity, &text)
-        if let floors = report.machineFloors { self.floors(floors, identity, &text) }
-        throughput(report, identity, &text)
-        verdicts(report, identity, &text)
-        operations(report, identity, &text)
-        latencies(report, identity, &text)
-        costs(report, identity, &text)
-        stages(report, identity, &text)
-        CourseReport.render(report, identity, &text)
-        bottlenecks(report, identity, &text)
-        if let failover = report.failover {
-            self.failover(failover, identity, &text)
-        }
-        if let chaos = report.chaos {
-            self.chaos(chaos, identity, &text)
-        }
-        if let verification = report.verification {
-            self.verification(verification, identity, &text)
-        }
-        report.curve?.render(identity, isSearch: report.isSearch, &text)
-        return text.text
+        var file = PrometheusReport(report: report, identity: report.identity.metricLabels)
+        file.run()
+        file.floors()
+        file.rows()
+        file.latencies("response", \.response)
+        file.latencies("service", \.service)
+        file.costs()
+        file.courses()
+        file.bottlenecks()
+        if let failover = report.failover { file.failover(failover) }
+        if let chaos = report.chaos { file.chaos(chaos) }
+        if let verification = report.verification { file.verification(verification) }
+        if let curve = report.curve { file.curve(curve) }
+        return file.text.text
     }
 
-    private static func run(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
+    // MARK: families
+
+    /// Adds the samples whose value is known. A family without any is left out.
+    private mutating func add(
+        _ name: String, _ kind: PrometheusText.Kind, _ help: String, _ samples: [(Labels, Double?)]
+    ) {
+        for case (let labels, let value?) in samples {
+            text.family(name, kind, help)
+            text.sample(name, labels, value)
+        }
+    }
+
+    /// Adds a sample for each of `values`, whose names become the label `label`.
+    private mutating func add(
+        _ name: String, _ kind: PrometheusText.Kind, _ help: String, _ labels: Labels? = nil, by label: String,
+        _ values: [(String, Double?)]
+    ) {
+        add(name, kind, help, values.map { ((labels ?? identity) + [(label, $0)], $1) })
+    }
+
+    private mutating func gauge(_ name: String, _ help: String, _ value: Double?, labels: Labels? = nil) {
+        add(name, .gauge, help, [(labels ?? identity, value)])
+    }
+
+    /// Adds a gauge with a sample for each row.
+    private mutating func gauge(_ name: String, _ help: String, ofRows value: (ScenarioResult) -> Double?) {
+        add(name, .gauge, help, report.scenarios.map { (labels(of: $0), value($0)) })
+    }
+
+    /// Adds a family with several samples for each row.
+    private mutating func add(
+        _ name: String, _ kind: PrometheusText.Kind, _ help: String, by label: String,
+        ofRows values: (ScenarioResult) -> [(String, Double?)]?
+    ) {
+        for row in report.scenarios { add(name, kind, help, labels(of: row), by: label, values(row) ?? []) }
+    }
+
+    private mutating func summary(_ name: String, _ help: String, _ labels: Labels, _ latency: LatencySummary) {
+        let quantiles = latency.quantiles.map { (PrometheusText.number($0.quantile), $0.seconds as Double?) }
+        text.family(name, .summary, help)
+        add(name, .summary, help, labels, by: "quantile", quantiles)
+        text.sample(name + "_sum", labels, latency.sum)
+        text.sample(name + "_count", labels, Double(latency.count))
+    }
+
+    private func labels(of row: ScenarioResult) -> Labels {
+        row.relabelled(identity) + [("scenario", row.scenario), ("op", row.operation)]
+    }
+
+    // MARK: the run and its rows
+
+    private mutating func run() {
         let machine = report.environment
         var facts: Labels = [
             ("run", report.run), ("suite", report.suite), ("commit", machine.commit), ("branch", machine.branch),
@@ -45,270 +91,229 @@ public enum PrometheusReport {
         if let servers = report.servers {
             facts += [("server_version", servers.version), ("server_commit", servers.commit)]
         }
-        text.family("loadgen_run_info", .gauge, "Identity of the run that produced this file.")
-        text.sample("loadgen_run_info", identity + facts, 1)
-        text.family("loadgen_run_valid", .gauge, "1 when the run completed and no check made it invalid.")
-        text.sample("loadgen_run_valid", identity, report.valid ? 1 : 0)
-        text.family("loadgen_run_duration_seconds", .gauge, "Wall time of the whole run.")
-        text.sample("loadgen_run_duration_seconds", identity, report.seconds)
-        if !report.checks.isEmpty {
-            text.family("loadgen_check_passed", .gauge, "1 when a validity check passed.")
-            for check in report.checks {
-                text.sample("loadgen_check_passed", identity + [("check", check.check)], check.passed ? 1 : 0)
-            }
-        }
-        guard let floor = report.floor else { return }
-        text.family("loadgen_disk_floor_seconds", .summary, "Time of one 4 KiB append with fdatasync on the data disk.")
-        text.sample("loadgen_disk_floor_seconds", identity + [("quantile", "0")], floor.minimumSeconds)
-        text.sample("loadgen_disk_floor_seconds", identity + [("quantile", "0.5")], floor.p50Seconds)
-        text.sample("loadgen_disk_floor_seconds", identity + [("quantile", "0.99")], floor.p99Seconds)
-        guard let rate = floor.bytesPerSecond else { return }
-        text.family("loadgen_disk_floor_bytes_per_second", .gauge, "The rate of large durable writes on the data disk.")
-        text.sample("loadgen_disk_floor_bytes_per_second", identity, rate)
+        gauge("loadgen_run_info", "Identity of the run that produced this file.", 1, labels: identity + facts)
+        gauge("loadgen_run_valid", "1 when the run completed and no check made it invalid.", report.valid ? 1 : 0)
+        gauge("loadgen_run_duration_seconds", "Wall time of the whole run.", report.seconds)
+        let checks: [(String, Double?)] = report.checks.map { ($0.check, $0.passed ? 1 : 0) }
+        add("loadgen_check_passed", .gauge, "1 when a validity check passed.", by: "check", checks)
     }
 
-    private static func floors(_ floors: MachineFloors, _ identity: Labels, _ text: inout PrometheusText) {
-        func summary(_ name: String, _ help: String, _ p50: Double, _ p99: Double) {
-            text.family(name, .summary, help)
-            text.sample(name, identity + [("quantile", "0.5")], p50)
-            text.sample(name, identity + [("quantile", "0.99")], p99)
-        }
-        let timer = floors.timer
-        summary("loadgen_timer_floor_seconds", "How late a sleeping thread wakes.", timer.p50Seconds, timer.p99Seconds)
-        if let trip = floors.loopback {
-            summary("loadgen_loopback_floor_seconds", "A TCP round trip on loopback.", trip.p50Seconds, trip.p99Seconds)
-        }
-        guard let rate = floors.memcpyBytesPerSecond else { return }
-        text.family("loadgen_memcpy_floor_bytes_per_second", .gauge, "How fast one thread copies memory.")
-        text.sample("loadgen_memcpy_floor_bytes_per_second", identity, rate)
+    private mutating func floors() {
+        let (disk, machine) = (report.floor, report.machineFloors)
+        add(
+            "loadgen_disk_floor_seconds", .summary, "Time of one 4 KiB append with fdatasync on the data disk.",
+            by: "quantile", [("0", disk?.minimumSeconds), ("0.5", disk?.p50Seconds), ("0.99", disk?.p99Seconds)])
+        gauge(
+            "loadgen_disk_floor_bytes_per_second", "The rate of large durable writes on the data disk.",
+            disk?.bytesPerSecond)
+        add(
+            "loadgen_timer_floor_seconds", .summary, "How late a sleeping thread wakes.", by: "quantile",
+            [("0.5", machine?.timer.p50Seconds), ("0.99", machine?.timer.p99Seconds)])
+        add(
+            "loadgen_loopback_floor_seconds", .summary, "A TCP round trip on loopback.", by: "quantile",
+            [("0.5", machine?.loopback?.p50Seconds), ("0.99", machine?.loopback?.p99Seconds)])
+        gauge(
+            "loadgen_memcpy_floor_bytes_per_second", "How fast one thread copies memory.",
+            machine?.memcpyBytesPerSecond)
     }
 
-    private static func labels(_ result: ScenarioResult, _ identity: Labels) -> Labels {
-        result.relabelled(identity)
-            + [("scenario", result.scenario), ("op", result.operation)]
-    }
-
-    private static func verdicts(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
-        let rows = report.scenarios.map { (labels: labels($0, identity), verdict: report.verdict(on: $0.scenario)) }
-        for row in rows {
-            text.family("loadgen_figure_quotable", .gauge, "1 when a scenario is neither disturbed nor wrong.")
-            text.sample("loadgen_figure_quotable", row.labels, row.verdict.quotable ? 1 : 0)
+    private mutating func rows() {
+        gauge(
+            "loadgen_throughput_operations_per_second", "Operations completed inside the measured window, per second.",
+            ofRows: \.operationsPerSecond)
+        gauge(
+            "loadgen_throughput_bytes_per_second", "Payload bytes completed inside the measured window, per second.",
+            ofRows: \.payloadBytesPerSecond)
+        gauge("loadgen_offered_operations_per_second", "Planned rate of an open loop.", ofRows: \.offeredPerSecond)
+        gauge("loadgen_figure_quotable", "1 when a scenario is neither disturbed nor wrong.") { [report] in
+            report.verdict(on: $0.scenario).quotable ? 1 : 0
         }
-        for row in rows {
-            guard let share = row.verdict.uncertainty else { continue }
-            text.family("loadgen_figure_uncertainty_ratio", .gauge, "Relative uncertainty of a scenario's figure.")
-            text.sample("loadgen_figure_uncertainty_ratio", row.labels, share)
+        gauge("loadgen_figure_uncertainty_ratio", "Relative uncertainty of a scenario's figure.") { [report] in
+            report.verdict(on: $0.scenario).uncertainty
+        }
+        add("loadgen_operations_total", .counter, "Operations by outcome.", by: "outcome") {
+            [("ok", Double($0.counts.ok)), ("error", Double($0.counts.error)), ("unknown", Double($0.counts.unknown))]
+        }
+        add(
+            "loadgen_retries_total", .counter, "Further attempts of operations that are counted once.",
+            report.scenarios.map { (labels(of: $0), Double($0.counts.retries)) })
+        add("loadgen_reads_total", .counter, "Reads of single keys, by whether they found the key.", by: "result") {
+            $0.reads.map { [("hit", Double($0.hits)), ("miss", Double($0.misses))] }
         }
     }
 
-    private static func throughput(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
-        guard !report.scenarios.isEmpty else { return }
-        let rate = "loadgen_throughput_operations_per_second"
-        text.family(rate, .gauge, "Operations completed inside the measured window, per second.")
-        for result in report.scenarios {
-            text.sample(rate, labels(result, identity), result.operationsPerSecond)
+    private mutating func latencies(_ clock: String, _ latency: (ScenarioResult) -> LatencySummary?) {
+        let rows = report.scenarios.compactMap { row in latency(row).map { (labels(of: row), $0) } }
+        let help = OpenMetricsReport.latencyHelp(clock)
+        for (labels, latency) in rows {
+            text.family("loadgen_\(clock)_seconds", .histogram, help)
+            text.histogram(
+                "loadgen_\(clock)_seconds", labels, buckets: latency.buckets.map { ($0.seconds, $0.count) },
+                count: latency.count, sum: latency.sum)
         }
-        let bytes = "loadgen_throughput_bytes_per_second"
-        text.family(bytes, .gauge, "Payload bytes completed inside the measured window, per second.")
-        for result in report.scenarios {
-            text.sample(bytes, labels(result, identity), result.payloadBytesPerSecond)
-        }
-        let open = report.scenarios.filter { $0.offeredPerSecond != nil }
-        guard !open.isEmpty else { return }
-        let offered = "loadgen_offered_operations_per_second"
-        text.family(offered, .gauge, "Planned rate of an open loop.")
-        for result in open {
-            text.sample(offered, labels(result, identity), result.offeredPerSecond ?? 0)
+        for (labels, latency) in rows {
+            summary("loadgen_\(clock)_quantile_seconds", "Exact quantiles (HDR, 3 digits). " + help, labels, latency)
         }
     }
 
-    private static func operations(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
-        guard !report.scenarios.isEmpty else { return }
-        let name = "loadgen_operations_total"
-        text.family(name, .counter, "Operations by outcome.")
-        for result in report.scenarios {
-            let counts = result.counts
-            for (outcome, count) in [("ok", counts.ok), ("error", counts.error), ("unknown", counts.unknown)] {
-                text.sample(name, labels(result, identity) + [("outcome", outcome)], Double(count))
-            }
+    private mutating func costs() {
+        func cost(_ name: String, _ help: String, _ value: (OperationCost) -> Double?) {
+            gauge(name, help) { $0.cost.flatMap(value) }
         }
-        let retries = "loadgen_retries_total"
-        text.family(retries, .counter, "Further attempts of operations that are counted once.")
-        for result in report.scenarios {
-            text.sample(retries, labels(result, identity), Double(result.counts.retries))
-        }
-        guard report.scenarios.contains(where: { $0.reads != nil }) else { return }
-        text.family("loadgen_reads_total", .counter, "Reads of single keys, by whether they found the key.")
-        for result in report.scenarios {
-            guard let reads = result.reads else { continue }
-            for (found, count) in [("hit", reads.hits), ("miss", reads.misses)] {
-                text.sample("loadgen_reads_total", labels(result, identity) + [("result", found)], Double(count))
-            }
-        }
-    }
-
-    private static func latencies(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
-        let kinds: [(name: String, help: String, summary: (ScenarioResult) -> LatencySummary?)] = [
-            ("response", "Response time from the intended start.", { $0.response }),
-            ("service", "Service time from the send.", { $0.service }),
-        ]
-        for kind in kinds {
-            let rows = report.scenarios.compactMap { result in
-                kind.summary(result).map { (labels: labels(result, identity), latency: $0) }
-            }
-            guard !rows.isEmpty else { continue }
-            let histogram = "loadgen_\(kind.name)_seconds"
-            text.family(histogram, .histogram, kind.help)
-            for row in rows {
-                text.histogram(
-                    histogram, row.labels, buckets: row.latency.buckets.map { ($0.seconds, $0.count) },
-                    count: row.latency.count, sum: row.latency.sum)
-            }
-            let quantiles = "loadgen_\(kind.name)_quantile_seconds"
-            text.family(quantiles, .summary, "Exact quantiles (HDR, 3 digits). " + kind.help)
-            for row in rows {
-                for entry in row.latency.quantiles {
-                    let quantile = PrometheusText.number(entry.quantile)
-                    text.sample(quantiles, row.labels + [("quantile", quantile)], entry.seconds)
-                }
-                text.sample(quantiles + "_sum", row.labels, row.latency.sum)
-                text.sample(quantiles + "_count", row.labels, Double(row.latency.count))
-            }
-        }
-    }
-
-    private static func costs(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
-        func gauge(_ name: String, _ help: String, _ value: (OperationCost) -> Double?) {
-            let rows = report.scenarios.compactMap { result in result.cost.flatMap(value).map { (result, $0) } }
-            guard !rows.isEmpty else { return }
-            text.family(name, .gauge, help)
-            for (result, cost) in rows { text.sample(name, labels(result, identity), cost) }
-        }
-        gauge("loadgen_operation_cpu_seconds", "Processor time of all servers per operation.", \.cpuSeconds)
-        gauge("loadgen_operation_device_bytes", "Bytes that all servers wrote to storage per operation.", \.deviceBytes)
-        gauge("loadgen_operation_syncs", "Durable log writes of all servers per operation.", \.syncs)
-        gauge("loadgen_operation_user_seconds", "User time of all servers per operation.", \.kernel?.userSeconds)
-        gauge("loadgen_operation_kernel_seconds", "Kernel time of all servers per operation.", \.kernel?.kernelSeconds)
-        gauge("loadgen_operation_context_switches", "Context switches per operation.", \.kernel?.contextSwitches)
-        gauge("loadgen_operation_page_faults", "Page faults of all servers per operation.", \.kernel?.pageFaults)
-        gauge("loadgen_operation_network_bytes", "Bytes on loopback per operation.", \.kernel?.networkBytes)
-        gauge("loadgen_operation_disk_flushes", "Flushes of the machine's disks per operation.", \.kernel?.diskFlushes)
-        gauge("loadgen_operation_system_calls", "System calls of all servers per operation.", \.kernel?.systemCalls)
-        gauge("loadgen_server_resident_bytes", "Memory of all servers that is in RAM after a scenario.") {
+        cost("loadgen_operation_cpu_seconds", "Processor time of all servers per operation.", \.cpuSeconds)
+        cost("loadgen_operation_device_bytes", "Bytes that all servers wrote to storage per operation.", \.deviceBytes)
+        cost("loadgen_operation_syncs", "Durable log writes of all servers per operation.", \.syncs)
+        cost("loadgen_operation_user_seconds", "User time of all servers per operation.", \.kernel?.userSeconds)
+        cost("loadgen_operation_kernel_seconds", "Kernel time of all servers per operation.", \.kernel?.kernelSeconds)
+        cost("loadgen_operation_context_switches", "Context switches per operation.", \.kernel?.contextSwitches)
+        cost("loadgen_operation_page_faults", "Page faults of all servers per operation.", \.kernel?.pageFaults)
+        cost("loadgen_operation_network_bytes", "Bytes on loopback per operation.", \.kernel?.networkBytes)
+        cost("loadgen_operation_disk_flushes", "Flushes of the machine's disks per operation.", \.kernel?.diskFlushes)
+        cost("loadgen_operation_system_calls", "System calls of all servers per operation.", \.kernel?.systemCalls)
+        cost("loadgen_server_resident_bytes", "Memory of all servers that is in RAM after a scenario.") {
             $0.memory.map { Double($0.residentBytes) }
         }
+        add("loadgen_write_stage_mean_seconds", .gauge, "Mean time of one write in a stage.", by: "stage") {
+            $0.stages?.parts.map { ($0.stage, $0.meanSeconds) }
+        }
+        add("loadgen_write_stage_p99_bound_seconds", .gauge, "Upper bound of a stage's p99.", by: "stage") {
+            $0.stages?.parts.map { ($0.stage, $0.p99BoundSeconds) }
+        }
     }
 
-    private static func stages(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
-        func gauge(_ name: String, _ help: String, _ value: (WriteStages.Part) -> Double?) {
-            for result in report.scenarios {
-                for part in result.stages?.parts ?? [] {
-                    guard let seconds = value(part) else { continue }
-                    text.family(name, .gauge, help)
-                    text.sample(name, labels(result, identity) + [("stage", part.stage)], seconds)
-                }
+    /// Times and rates are values, because a label would have unbounded cardinality.
+    private mutating func courses() {
+        func each(
+            _ name: String, _ kind: PrometheusText.Kind, _ help: String, by label: String,
+            _ values: (ScenarioResult) -> [(String, Double?)]?
+        ) {
+            for row in report.scenarios {
+                add(name, kind, help, identity + [("scenario", row.scenario)], by: label, values(row) ?? [])
             }
         }
-        gauge("loadgen_write_stage_mean_seconds", "Mean time of one write in a stage.", \.meanSeconds)
-        gauge("loadgen_write_stage_p99_bound_seconds", "Upper bound of a stage's p99.", \.p99BoundSeconds)
-    }
-
-    private static func bottlenecks(_ report: RunReport, _ identity: Labels, _ text: inout PrometheusText) {
-        for result in report.scenarios {
-            for use in result.bottleneck?.uses ?? [] {
-                text.family("loadgen_busy_ratio", .gauge, "The share of the window for which a resource was busy.")
-                text.sample(
-                    "loadgen_busy_ratio", labels(result, identity) + [("resource", use.resource.rawValue)], use.busy)
+        func part(_ name: String, _ help: String, _ value: (LoadCourse.Interval) -> Double?) {
+            each(name, .gauge, help, by: "part") { $0.course?.parts.enumerated().map { ("\($0 + 1)", value($1)) } }
+        }
+        func fall(_ name: String, _ help: String, _ value: (LoadCourse.Recovery) -> Double?) {
+            each(name, .gauge, help, by: "fall") { $0.course?.recoveries.enumerated().map { ("\($0 + 1)", value($1)) } }
+        }
+        part("loadgen_course_start_seconds", "When a part of the window begins.", \.fromSeconds)
+        part("loadgen_course_offered_operations_per_second", "Offered rate in a part.", \.offeredPerSecond)
+        part("loadgen_course_reached_operations_per_second", "Reached rate in a part.", \.reachedPerSecond)
+        part("loadgen_course_response_p50_seconds", "Median response time of operations due in a part.", \.p50Seconds)
+        part("loadgen_course_response_p99_seconds", "p99 response time of operations due in a part.", \.p99Seconds)
+        part("loadgen_course_response_max_seconds", "Longest response time of a part.", \.maximumSeconds)
+        part("loadgen_course_waiting_operations", "Operations still waiting at the end of a part.") {
+            Double($0.waiting)
+        }
+        fall("loadgen_recovered", "1 when the latency became usual again after the rate fell.") {
+            $0.seconds == nil ? 0 : 1
+        }
+        fall("loadgen_recovery_seconds", "Time to recover; without a recovery, the whole time observed.") {
+            $0.secondsAtLeast
+        }
+        let help = "Commands of a trace that were left out, or sent in a simpler form."
+        each("loadgen_replay_commands_total", .counter, help, by: "treatment") { row in
+            guard let replay = row.replay else { return nil }
+            return [("skipped", replay.skipped), ("simplified", replay.simplified)].map { treatment, commands in
+                (treatment, commands.reduce(0.0) { $0 + Double($1.count) })
             }
         }
-        for result in report.scenarios {
-            guard let limit = result.bottleneck?.limit else { continue }
-            text.family("loadgen_limit_info", .gauge, "The resource that limited a scenario; always 1.")
-            text.sample("loadgen_limit_info", labels(result, identity) + [("resource", limit.rawValue)], 1)
+    }
+
+    private mutating func bottlenecks() {
+        add("loadgen_busy_ratio", .gauge, "The share of the window for which a resource was busy.", by: "resource") {
+            $0.bottleneck?.uses.map { ($0.resource.rawValue, $0.busy) }
+        }
+        add("loadgen_limit_info", .gauge, "The resource that limited a scenario; always 1.", by: "resource") {
+            $0.bottleneck?.limit.map { [($0.rawValue, 1)] }
         }
     }
 
-    private static func failover(_ result: FailoverResult, _ identity: Labels, _ text: inout PrometheusText) {
+    // MARK: faults, the check of the data, and rates
+
+    private mutating func failover(_ result: FailoverResult) {
         let labels = identity + [("fault", result.fault)]
-        let measures: [(name: String, help: String, values: [Double])] = [
-            ("gap", "Longest time without an acknowledged write around a fault.", result.trials.map(\.gapSeconds)),
-            (
-                "first_success", "From the fault to the first acknowledgement of a write that was due after it.",
-                result.trials.compactMap(\.firstSuccessSeconds)
-            ),
-            (
-                "catch_up", "From the restart of the node that was hit until it had caught up.",
-                result.trials.compactMap(\.caughtUpSeconds)
-            ),
-        ]
-        for measure in measures {
-            let name = "loadgen_failover_\(measure.name)_seconds"
-            text.family(name, .histogram, measure.help)
+        func times(_ measure: String, _ help: String, _ value: (FailoverResult.Trial) -> Double?) {
+            let (name, values) = ("loadgen_failover_\(measure)_seconds", result.trials.compactMap(value))
             let buckets = LatencySummary.bucketLadder.map { bound in
                 let seconds = Double(bound) / 1e9
-                return (seconds: seconds, count: UInt64(measure.values.count { $0 <= seconds }))
+                return (seconds: seconds, count: UInt64(values.count { $0 <= seconds }))
             }
-            text.histogram(
-                name, labels, buckets: buckets, count: UInt64(measure.values.count), sum: measure.values.reduce(0, +))
+            text.family(name, .histogram, help)
+            text.histogram(name, labels, buckets: buckets, count: UInt64(values.count), sum: values.reduce(0, +))
         }
-        let replaced = result.replacements
-        if let longest = replaced.maximum {
-            text.family("loadgen_failover_replaced_max_seconds", .gauge, "The longest time until another node led.")
-            text.sample("loadgen_failover_replaced_max_seconds", labels, longest)
-        }
-        text.family("loadgen_failover_elections_total", .counter, "Raft terms that began, summed over all trials.")
-        text.sample("loadgen_failover_elections_total", labels, Double(result.elections))
-        text.family("loadgen_failover_gap_max_seconds", .gauge, "The worst gap of all trials.")
-        text.sample("loadgen_failover_gap_max_seconds", labels, result.gaps.maximum ?? 0)
+        times("gap", "Longest time without an acknowledged write around a fault.", \.gapSeconds)
+        times(
+            "first_success", "From the fault to the first acknowledgement of a write that was due after it.",
+            \.firstSuccessSeconds)
+        times("catch_up", "From the restart of the node that was hit until it had caught up.", \.caughtUpSeconds)
+        gauge(
+            "loadgen_failover_replaced_max_seconds", "The longest time until another node led.",
+            result.replacements.maximum, labels: labels)
+        add(
+            "loadgen_failover_elections_total", .counter, "Raft terms that began, summed over all trials.",
+            [(labels, Double(result.elections))])
+        let worst = result.gaps.maximum ?? 0
+        gauge("loadgen_failover_gap_max_seconds", "The worst gap of all trials.", worst, labels: labels)
     }
 
-    private static func chaos(_ result: ChaosResult, _ identity: Labels, _ text: inout PrometheusText) {
-        text.family("loadgen_chaos_faults_total", .counter, "Faults injected into the cluster.")
-        for (fault, count) in result.counts {
-            text.sample("loadgen_chaos_faults_total", identity + [("fault", fault)], Double(count))
+    private mutating func chaos(_ result: ChaosResult) {
+        let faults: [(String, Double?)] = result.counts.map { ($0.fault, Double($0.count)) }
+        add("loadgen_chaos_faults_total", .counter, "Faults injected into the cluster.", by: "fault", faults)
+        let slowest = result.events.map(\.recovery).max() ?? 0
+        gauge("loadgen_chaos_recovery_max_seconds", "Longest time until all nodes had caught up.", slowest)
+        let kinds = (result.unavailability ?? []).map { (identity + [("fault", $0.fault), ("target", $0.target)], $0) }
+        for (labels, kind) in kinds {
+            add(
+                "loadgen_chaos_unavailability_seconds", .gauge,
+                "Longest time without an acknowledged write, of all faults of a kind.", labels, by: "statistic",
+                [
+                    ("p50", kind.p50Seconds), ("max", kind.maxSeconds), ("bound", kind.boundSeconds),
+                    ("max_with_fault", kind.maxWithFaultSeconds),
+                ])
         }
-        text.family("loadgen_chaos_recovery_max_seconds", .gauge, "Longest time until all nodes had caught up.")
-        text.sample("loadgen_chaos_recovery_max_seconds", identity, result.events.map(\.recovery).max() ?? 0)
-        let kinds = result.unavailability ?? []
-        guard !kinds.isEmpty else { return }
-        let name = "loadgen_chaos_unavailability_seconds"
-        text.family(name, .gauge, "Longest time without an acknowledged write, of all faults of a kind.")
-        for kind in kinds {
-            let labels = identity + [("fault", kind.fault), ("target", kind.target)]
-            text.sample(name, labels + [("statistic", "p50")], kind.p50Seconds)
-            text.sample(name, labels + [("statistic", "max")], kind.maxSeconds)
-            text.sample(name, labels + [("statistic", "bound")], kind.boundSeconds)
-            if let seconds = kind.maxWithFaultSeconds {
-                text.sample(name, labels + [("statistic", "max_with_fault")], seconds)
-            }
-        }
-        let exceeded = "loadgen_chaos_unavailability_exceeded_total"
-        text.family(exceeded, .counter, "Faults whose unavailability exceeded the bound of their kind.")
-        for kind in kinds {
-            text.sample(exceeded, identity + [("fault", kind.fault), ("target", kind.target)], Double(kind.exceeded))
-        }
+        add(
+            "loadgen_chaos_unavailability_exceeded_total", .counter,
+            "Faults whose unavailability exceeded the bound of their kind.", kinds.map { ($0, Double($1.exceeded)) })
         let counted = result.events.compactMap(\.catchUp)
-        guard !counted.isEmpty else { return }
-        let bytes = "loadgen_chaos_catch_up_bytes_total"
-        text.family(bytes, .counter, "Bytes sent to returning nodes, and the bytes that they lacked.")
-        text.sample(bytes, identity + [("what", "sent")], Double(counted.reduce(0) { $0 + $1.sentBytes }))
-        text.sample(bytes, identity + [("what", "lacked")], Double(counted.reduce(0) { $0 + $1.lackedBytes }))
+        guard !kinds.isEmpty, !counted.isEmpty else { return }
+        let (sent, lacked) = (counted.reduce(0) { $0 + $1.sentBytes }, counted.reduce(0) { $0 + $1.lackedBytes })
+        add(
+            "loadgen_chaos_catch_up_bytes_total", .counter,
+            "Bytes sent to returning nodes, and the bytes that they lacked.", by: "what",
+            [("sent", Double(sent)), ("lacked", Double(lacked))])
     }
 
-    private static func verification(_ result: VerificationResult, _ identity: Labels, _ text: inout PrometheusText) {
-        let counters: [(name: String, help: String, keys: UInt64?, records: UInt64)] = [
-            ("verified_writes", "Acknowledged writes read back.", result.keysChecked, result.recordsChecked),
-            ("lost_writes", "Acknowledged writes that were not there.", result.keysLost, result.recordsLost),
-            ("corrupt_writes", "Writes that came back wrong.", result.keysCorrupt, result.recordsCorrupt),
-            ("duplicate_records", "Records that appear twice.", nil, result.recordsDuplicated),
-        ]
-        for counter in counters {
-            let name = "loadgen_\(counter.name)_total"
-            text.family(name, .counter, counter.help)
-            if let keys = counter.keys {
-                text.sample(name, identity + [("scenario", "key_value")], Double(keys))
-            }
-            text.sample(name, identity + [("scenario", "ingest")], Double(counter.records))
+    private mutating func verification(_ result: VerificationResult) {
+        func count(_ name: String, _ help: String, _ keys: UInt64?, _ records: UInt64) {
+            let counts = [("key_value", keys.map { Double($0) }), ("ingest", Double(records))]
+            add("loadgen_\(name)_total", .counter, help, by: "scenario", counts)
+        }
+        count("verified_writes", "Acknowledged writes read back.", result.keysChecked, result.recordsChecked)
+        count("lost_writes", "Acknowledged writes that were not there.", result.keysLost, result.recordsLost)
+        count("corrupt_writes", "Writes that came back wrong.", result.keysCorrupt, result.recordsCorrupt)
+        count("duplicate_records", "Records that appear twice.", nil, result.recordsDuplicated)
+    }
+
+    /// Rates are values, because a label would have unbounded cardinality.
+    private mutating func curve(_ curve: RateCurve) {
+        let labels = identity + [("workload", curve.workload)]
+        gauge(
+            "loadgen_rate_sustained_operations_per_second",
+            "Highest offered rate that met the objective; for a sweep, its knee.",
+            curve.answer(isSearch: report.isSearch)?.offeredPerSecond ?? (report.isSearch ? nil : 0),
+            labels: labels + [("objective", curve.objective)])
+        let steps = curve.ascending.enumerated().map { (labels + [("step", String($0 + 1))], $1) }
+        func step(_ name: String, _ help: String, _ value: (RatePoint) -> Double) {
+            add(name, .gauge, help, steps.map { ($0, value($1)) })
+        }
+        step("loadgen_rate_offered_operations_per_second", "Offered rate of a step.", \.offeredPerSecond)
+        step("loadgen_rate_achieved_operations_per_second", "Reached rate of a step.", \.achievedPerSecond)
+        step("loadgen_rate_step_sustained", "1 when the step met the objective.") { $0.isSustained ? 1 : 0 }
+        for (labels, point) in steps {
+            let help = "Response time from the intended start, for each step."
+            summary("loadgen_rate_response_quantile_seconds", help, labels, point.response)
         }
     }
 }

@@ -1,7 +1,6 @@
 // How a system answers at rates that were offered to it: the result of `LoadGen search` and `LoadGen sweep`. Times are
 // response times, from the moment at which an operation was due.
 import Base
-internal import Telemetry
 
 /// The measurements at one offered rate.
 public struct RatePoint: Codable, Hashable, Sendable {
@@ -63,6 +62,9 @@ public struct RateCurve: Codable, Hashable, Sendable {
         self.workload = workload
         self.objective = objective
     }
+
+    /// The points by their offered rate. Trials of one rate keep their order.
+    var ascending: [RatePoint] { points.sorted { $0.offeredPerSecond < $1.offeredPerSecond } }
 
     /// Where a little more throughput begins to cost much latency: the sustained point with the greatest ratio of
     /// throughput to mean response time (Kleinrock's power, 1979).
@@ -131,42 +133,5 @@ extension RateCurve {
         if isSearch { return "not confirmed: the search found no rate that meets \(objective) for long enough" }
         guard let knee else { return "no rate meets \(objective)" }
         return "knee at \(NumberText.rate(knee.offeredPerSecond))/s: beyond it latency grows faster than throughput"
-    }
-}
-
-// MARK: Prometheus
-
-extension RateCurve {
-    /// Rates are exported as values, because a label would have unbounded cardinality.
-    func render(_ identity: [(name: String, value: String)], isSearch: Bool, _ text: inout PrometheusText) {
-        let labels = identity + [("workload", workload)]
-        if sustained != nil || !isSearch {
-            let name = "loadgen_rate_sustained_operations_per_second"
-            text.family(name, .gauge, "Highest offered rate that met the objective; for a sweep, its knee.")
-            text.sample(name, labels + [("objective", objective)], (sustained ?? knee)?.offeredPerSecond ?? 0)
-        }
-        let steps = points.sorted { $0.offeredPerSecond < $1.offeredPerSecond }.enumerated().map {
-            (labels: labels + [("step", String($0 + 1))], point: $1)
-        }
-        guard !steps.isEmpty else { return }
-        let gauges: [(name: String, help: String, value: (RatePoint) -> Double)] = [
-            ("loadgen_rate_offered_operations_per_second", "Offered rate of a step.", { $0.offeredPerSecond }),
-            ("loadgen_rate_achieved_operations_per_second", "Reached rate of a step.", { $0.achievedPerSecond }),
-            ("loadgen_rate_step_sustained", "1 when the step met the objective.", { $0.isSustained ? 1 : 0 }),
-        ]
-        for gauge in gauges {
-            text.family(gauge.name, .gauge, gauge.help)
-            for step in steps { text.sample(gauge.name, step.labels, gauge.value(step.point)) }
-        }
-        let response = "loadgen_rate_response_quantile_seconds"
-        text.family(response, .summary, "Response time from the intended start, for each step.")
-        for step in steps {
-            for entry in step.point.response.quantiles {
-                let quantile = PrometheusText.number(entry.quantile)
-                text.sample(response, step.labels + [("quantile", quantile)], entry.seconds)
-            }
-            text.sample(response + "_sum", step.labels, step.point.response.sum)
-            text.sample(response + "_count", step.labels, Double(step.point.response.count))
-        }
     }
 }
