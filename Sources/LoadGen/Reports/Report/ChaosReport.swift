@@ -83,6 +83,8 @@ public struct ChaosResult: Codable, Hashable, Sendable {
 
         /// Whether the node was sent more than the bound allows.
         public var isExceeded: Bool { sentBytes > boundBytes }
+        /// Share of the bound that was used.
+        fileprivate var excess: Double { Double(sentBytes) / Double(max(1, boundBytes)) }
     }
 
     /// The unavailability over all faults of one kind and target.
@@ -174,9 +176,4 @@ public struct ChaosResult: Codable, Hashable, Sendable {
         }
         return checks
     }
-}
-
-extension ChaosResult.CatchUp {
-    /// Share of the bound that was used.
-    fileprivate var excess: Double { Double(sentBytes) / Double(max(1, boundBytes)) }
 }

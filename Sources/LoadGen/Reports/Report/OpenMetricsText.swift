@@ -7,16 +7,12 @@ internal import Telemetry
 struct OpenMetricsText {
     typealias Label = (name: String, value: String)
 
-    enum Kind: String {
-        case gauge, counter, histogram, summary
-    }
-
     private var body = ""
 
     var text: String { body + "# EOF\n" }
 
     /// - Parameter name: ends with the unit, if there is one.
-    mutating func family(_ name: String, _ kind: Kind, unit: String = "", _ help: String) {
+    mutating func family(_ name: String, _ kind: PrometheusText.Kind, unit: String = "", _ help: String) {
         body += "# TYPE \(name) \(kind.rawValue)\n"
         if !unit.isEmpty { body += "# UNIT \(name) \(unit)\n" }
         body += "# HELP \(name) \(help)\n"
