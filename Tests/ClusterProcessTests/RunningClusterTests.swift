@@ -86,7 +86,7 @@ extension ProcessTests {
             let run = try loadGen(
                 "run produce --partitions 1 --record-size 10KiB --batch 50 --clients 4 --duration 600 --no-write "
                     + "--endpoints :\(node.grpc)", in: cluster)
-            #expect(run.status == 1 && run.output.contains("does not fill up"), "\(run.output)\(run.errors)")
+            #expect(run.status == 1 && run.output.unwrapped.contains("does not fill up"), "\(run.output)\(run.errors)")
             #expect(!node.log.contains("refused until space is free"), "\(node.log)")
             #expect(try contents(of: cluster) == before)
         }
@@ -101,7 +101,7 @@ extension ProcessTests {
             let run = try loadGen(
                 "\(command) --clients 8 --warmup 0 --duration 0.5 --no-write --endpoints :\(cluster.nodes[0].grpc)",
                 in: cluster)
-            #expect(run.status == 0 && run.output.contains("over gRPC"), "\(run.output)\(run.errors)")
+            #expect(run.status == 0 && run.output.unwrapped.contains("over gRPC"), "\(run.output)\(run.errors)")
             #expect(run.output.contains("200 keys and 0 records read back"), "\(run.output)")
             #expect(run.output.contains(": 0 lost, 0 corrupt"), "\(run.output)")
             try eventually("the keys are removed") { try contents(of: cluster) == before }

@@ -27,7 +27,7 @@ extension ProcessTests {
         ])
         func keysGoByEachProtocol(workload: String, title: String) throws {
             let run = try loadGen("run \(workload) --keys 200 --clients 8")
-            #expect(run.status == 0 && run.output.contains(title), "\(run.output)\(run.errors)")
+            #expect(run.status == 0 && run.output.unwrapped.contains(title), "\(run.output)\(run.errors)")
             #expect(run.output.contains(": 0 lost, 0 corrupt") && !run.output.contains(" 0 keys and"), "\(run.output)")
         }
 
@@ -47,7 +47,9 @@ extension ProcessTests {
         func shapedRecordsGoByEachProtocol(workload: String) throws {
             let shape = "--topics 2 --partitions 2 --batch 10 --record-size 32..500 --record-keys 9 --compression zstd"
             let run = try loadGen("run \(workload) \(shape)")
-            #expect(run.status == 0 && run.output.contains("2 topics of 2 partitions"), "\(run.output)\(run.errors)")
+            #expect(
+                run.status == 0 && run.output.unwrapped.contains("2 topics of 2 partitions"),
+                "\(run.output)\(run.errors)")
             #expect(
                 run.output.contains(": 0 lost, 0 corrupt") && !run.output.contains("and 0 records"), "\(run.output)")
         }
@@ -170,7 +172,7 @@ extension ProcessTests {
         ])
         func aStoreThatLacksTheKeysFailsTheRun(options: String, reason: String) throws {
             let run = try againstSmallRedis("$run --duration 0.5 \(options)")
-            #expect(run.status == 1 && run.output.contains(reason), "\(run.output)\(run.errors)")
+            #expect(run.status == 1 && run.output.unwrapped.contains(reason), "\(run.output)\(run.errors)")
         }
 
         @Test func anInterruptedRunKeepsItsRow() throws {
@@ -185,7 +187,9 @@ extension ProcessTests {
         @Test func aRunWithoutPerfSaysHowToGetItAndMeasures() throws {
             let failing = "printf '#!/bin/sh\\necho No permission; exit 1' >perf; chmod +x perf; PATH=$PWD:$PATH; "
             let run = try loadGen("run kv_write --keys 200 --profile", before: failing)
-            #expect(run.status == 0 && run.output.contains("No permission; install perf"), "\(run.output)\(run.errors)")
+            #expect(
+                run.status == 0 && run.output.unwrapped.contains("No permission; install perf"),
+                "\(run.output)\(run.errors)")
         }
 
         @Test func moreClientsThanDescriptorsAreRefused() throws {

@@ -66,11 +66,12 @@ import Testing
         #expect(verdict.lowerBound < table.lowerBound)
         #expect(page.contains("kill of node1"), "the band of a fault says what it was")
         checkMarkup(PairPage.render(report, report))
-        for figure in RunFigures.all(report) {
+        for figure in RunFigures(report).all {
             checkMarkup(figure.drawing.file)
             #expect(!figure.drawing.content.contains("nan") && !figure.drawing.content.contains("inf"))
         }
-        #expect(RunFigures.all(report).map(\.name) == ["latencies", "trials", "kv_write", "failover", "processes"])
+        #expect(
+            RunFigures(report).all.map(\.name) == ["trials", "rates", "latencies", "processes", "kv_write", "failover"])
     }
 
     /// The search ended before it confirmed a rate, and its series has a name that matches no result.
@@ -87,13 +88,13 @@ import Testing
         curve.points = [point]
         report.curve = curve
         func texts() throws -> [String] {
-            let figure = try #require(RunFigures.curve(report)).drawing.content
+            let figure = try #require(RunFigures(report).curve).drawing.content
             return [ConsoleReport.render(report, files: []), figure]
         }
         let answer = "loadgen_rate_sustained_operations_per_second"
         for text in try texts() { #expect(text.contains("not confirmed") && !text.contains("knee")) }
         #expect(!PrometheusReport.render(report).contains(answer))
-        #expect(RunFigures.scenarios(report).first?.name == "search")
+        #expect(RunFigures(report).scenarios().first?.name == "search")
         let course = try #require(OpenMetricsReport.render(report))
         #expect(!course.split(separator: "\n").contains { $0.contains("service_seconds") && $0.contains("\"search\"") })
         report.curve?.sustained = point
@@ -101,7 +102,7 @@ import Testing
         #expect(PrometheusReport.render(report).contains(answer))
         let pair = PairPage.render(report, report)
         for name in ["A", "B"] {
-            #expect(pair.contains("\(name), Latency of each") && pair.contains("\(name), kv_write under"))
+            #expect(pair.contains("\(name): Latencies") && pair.contains("\(name): Latency against throughput"))
         }
     }
 
@@ -131,9 +132,8 @@ import Testing
         }
         curve.points[0].misses = ["p99<10ms: found 12 ms"]
         (report.suite, report.curve) = ("sweep", curve)
-        let rows = RunPage.render(report).split(separator: "\n").filter { $0.hasPrefix("<tr><td>") }
-        try #require(rows.count == 2)
-        #expect(rows[0].hasPrefix("<tr><td>300</td><td>299</td>") && rows[0].contains("met</span>: the knee"))
-        #expect(rows[1].contains("bold\">missed</span>: p99&lt;10ms: found 12 ms"))
+        let page = RunPage.render(report)
+        #expect(page.contains(/<tr><td>300<.td><td>299<.td>.*ok ◀ knee.*\n.*"worse">700<.*✗/))
+        #expect(page.contains("first at 700/s: p99&lt;10ms: found 12 ms"))
     }
 }

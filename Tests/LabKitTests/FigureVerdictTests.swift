@@ -39,8 +39,10 @@ private func suite(_ noise: [String: WindowNoise]) -> RunReport {
         #expect(!report.valid && HeadlineFigure.all(of: report).map(\.verdict?.status) == [.disturbed, .valid])
         let text = ConsoleReport.brief(report)
         #expect(text.contains(/Writes .* DISTURBED/) && text.contains(/Failover .* ± 40 %/), "\(text)")
-        #expect(text.contains(/Disturbed: .*don't quote kv_write; the other figures are valid. Remedy:/), "\(text)")
-        #expect(RunPage.render(report).contains(">DISTURBED</span>: "))
+        #expect(
+            text.replacing("\n  ", with: " ").contains(
+                /Disturbed: .*don't quote kv_write; the other figures are valid. Remedy:/), "\(text)")
+        #expect(RunPage.render(report).contains("bold\">DISTURBED</p>"))
         let metrics = PrometheusReport.render(report)
         #expect(metrics.contains(/loadgen_figure_quotable.*"kv_write".* 0\n/))
         #expect(metrics.contains(/loadgen_figure_quotable.*"failover".* 1\n/))

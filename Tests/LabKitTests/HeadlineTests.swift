@@ -12,9 +12,9 @@ import Testing
         #expect(figures.map(\.figure) == [.writes, .failover])
         #expect(figures.map(\.value) == [12_140, 0.391] && figures.allSatisfy(\.met))
         #expect(figures.map(\.floor) == [0.000115, 0.00023], "one sync and two; no round trip was measured")
-        let text = ConsoleReport.summary(ReportFixture.report())
-        #expect(
-            text.contains(/Writes +12 100 +writes.s, p99 9.90 ms, 64 clients +≥ 2 960 +met +557 000.s .each client/))
+        let text = ConsoleReport.brief(ReportFixture.report())
+        #expect(text.contains(/Writes +12 100 +writes.s, p99 9.90 ms, 64 clients +≥ 2 960: met/), "\(text)")
+        #expect(text.contains("Writes: 557 000/s (each client"))
         #expect(text.contains("(each client waits for 1 sync: 0.115 ms)") && text.contains("0.230 ms (2 syncs)"))
         #expect(text.contains(/Ingest +– +not measured/), "\(text)")
         #expect(text.hasSuffix("\nValid: 6 204 331 writes were read back, and none was lost; all 2 checks passed\n"))
@@ -40,11 +40,11 @@ import Testing
         ]
         let page = RunPage.render(report)
         #expect(page.contains("<b>812 000</b> puts/s</div><div><b>5.51 M</b> gets/s</div><p>one thread, random keys"))
-        #expect(page.contains(/in key order 1.65 M puts.s, .{0,30}target ≥ 1.70 M: <span class="worse bold">missed/))
+        #expect(page.contains(/1.65 M<.{0,30}puts.s, in key order<.{0,30}≥ 1.70 M: missed/))
         #expect(page.contains("Sentinel") && !page.contains("103 M") && !page.contains("103 000 000"))
-        let text = ConsoleReport.summary(report)
+        let text = ConsoleReport.brief(report)
         #expect(text.contains(/Skip list +812 000 +puts.s, one thread, random keys/), "\(text)")
-        #expect(text.contains(/7.00 M +gets.s, in key order +≥ 3.90 M +met/), "\(text)")
+        #expect(text.contains(/7.00 M +gets.s, in key order +≥ 3.90 M: met/), "\(text)")
         #expect(try JSONReport.encode(report).contains("random_value"))
     }
 
@@ -53,10 +53,10 @@ import Testing
         var (closed, paced) = (report.scenarios[0], report.scenarios[1])
         (closed.scenario, paced.scenario, paced.offeredPerSecond) = ("ingest", "ingest_100k", 100_000)
         report.scenarios.append(closed)
-        #expect(ConsoleReport.summary(report).contains("records/s, p99 9.90 ms per batch"), "an old run")
+        #expect(ConsoleReport.brief(report).contains("records/s, p99 9.90 ms per batch"), "an old run")
         report.scenarios.append(paced)
         report.scenarios[0].stallSeconds = 1.2345
-        let text = ConsoleReport.summary(report)
+        let text = MarkdownReport.render(report)
         #expect(text.contains("records/s, p99 9.90 ms at 100 000/s"), "\(text)")
         #expect(text.contains("writes/s, p99 9.90 ms, longest stall 1 230 ms, 64 clients"), "\(text)")
     }
@@ -128,7 +128,7 @@ import Testing
             try #require(page.range(of: $0)).lowerBound
         }
         #expect(places == places.sorted())
-        #expect(page.contains("--name '=cmd()' --seed 71") && page.contains("closed, 1 client<"))
+        #expect(page.contains("--name '=cmd()' --seed 71") && page.contains("closed c=1<"))
     }
 
     /// A write each millisecond, except for 12 ms after the fault.
@@ -141,9 +141,9 @@ import Testing
         #expect(timeline.stepSeconds == 0.001 && timeline.fromSeconds == -0.02 && timeline.gapFromSeconds == 0)
         #expect(timeline.acknowledged.count == 52 && timeline.acknowledged.count { $0 == 0 } == 11)
         var report = ReportFixture.report()
-        #expect(RunFigures.gap(report) == nil)
+        #expect(RunFigures(report).gap == nil)
         report.failover?.trials[1].timeline = timeline
-        #expect(try #require(RunFigures.gap(report)).drawing.content.contains("milliseconds since the kill"))
+        #expect(try #require(RunFigures(report).gap).drawing.content.contains("milliseconds since the kill"))
         #expect(try JSONReport.decode(JSONReport.encode(report)) == report)
     }
 

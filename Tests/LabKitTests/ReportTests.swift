@@ -78,7 +78,8 @@ import Testing
             atPath: RunFiles.folder(of: report, results: folder.path))
         #expect(
             names.sorted() == [
-                "SHA256SUMS", "bench.txt", "junit.xml", "report.html", "report.md", "run.csv", "run.json", "run.prom",
+                "SHA256SUMS", "bench.txt", "junit.xml", "report.html", "report.md", "report.svg", "run.csv", "run.json",
+                "run.prom",
             ])
         #expect(throws: LabError.self) { try RunFiles.write(report, results: "/proc/nothing") }
     }

@@ -22,9 +22,9 @@ import Testing
         report.checks.append(Check("odd", passed: false, detail: "a|b\n<c>"))
         let text = MarkdownReport.render(report)
         #expect(text.contains("**INVALID**: 2 of 3 checks passed"))
-        #expect(text.contains("| kv_write | closed c=64 | service | 12 140 |"))
-        #expect(text.contains("\n    failover kill ×2"))
-        #expect(text.contains("| odd | FAILED | a\\|b \\<c> |\n\n</details>"))
+        #expect(text.contains("| kv_write | closed c=64 | 12 140 |"))
+        #expect(text.contains("\nfailover kill ×2"))
+        #expect(text.contains("| odd | FAILED | a\\|b\\\\n\\<c> |\n"))
     }
 
     @Test func junitFailsOnThresholdsAndNotOnWarnings() {

@@ -55,17 +55,18 @@ extension WriteStages {
     @Test func eachOutputShowsTheStages() throws {
         var report = ReportFixture.report()
         let row = try #require(report.scenarios.firstIndex { $0.scenario == "kv_write" })
-        report.scenarios[row].stages = stages([], [leader(100)])
+        report.scenarios[row].stages = stages([], [leader(1000)])
         let stored = try JSONReport.decode(JSONReport.encode(report))
         #expect(stored.scenarios[row].stages?.parts.map(\.p99BoundSeconds)[1] == 0.002)
-        for text in [
-            ConsoleReport.brief(stored), ConsoleReport.render(stored, files: []), MarkdownReport.render(stored),
-        ] {
+        for text in [ConsoleReport.brief(stored), ConsoleReport.render(stored, files: [])] {
             #expect(text.contains(/in kv_write +0.100 \(0.1\) +1.50 \(2\) .* 0.950 +3.00\n/), "\(text)")
         }
-        #expect(RunPage.render(stored).contains("<h3>kv_write: 3.00 ms</h3>"))
+        #expect(MarkdownReport.render(stored).contains("| in kv_write | 0.100 (0.1) | 1.50 (2) |"))
+        #expect(RunPage.render(stored).contains("<td>1.50 (2)</td>"))
+        report.scenarios[row].stages = stages([], [leader(999)])
+        #expect(ConsoleReport.brief(report).contains(/in kv_write +0.100 +1.50 +0.300/), "too few writes for a p99")
         // A server that is stopped times nothing, so the rest is not known to be another's fault.
-        for text in [RunPage.render(stored), ConsoleReport.brief(stored)] {
+        for text in [RunPage.render(stored), MarkdownReport.render(stored)] {
             #expect(text.contains("a server that is busy or stopped") && !text.contains("outside the servers"))
         }
         #expect(PrometheusReport.render(stored).contains(/_stage_mean_seconds\{.*stage="log"\} 0.0015\n/))

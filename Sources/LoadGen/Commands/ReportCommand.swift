@@ -99,8 +99,13 @@ struct ReportCommand: ParsableCommand, DirectCommand {
         let url = URL(fileURLWithPath: file)
         let isRun = url.lastPathComponent == "run.json"
         let stem = isRun ? url.deletingLastPathComponent().path + "/" : url.deletingPathExtension().path + "-"
-        return try RunFigures.all(report).map { figure in
-            let path = stem + figure.name.filter { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "-" } + ".svg"
+        // A load may have any name, also that of another figure or of report.svg.
+        var uses = ["report": 1]
+        return try RunFigures(report).all.map { figure in
+            let name = String(figure.name.filter { $0.isLetter || $0.isNumber || $0 == "_" || $0 == "-" }.prefix(60))
+            let count = uses[name, default: 0] + 1
+            uses[name] = count
+            let path = stem + name + (count > 1 ? "-\(count)" : "") + ".svg"
             try RunFiles.replace(path, with: figure.drawing.file)
             return path
         }

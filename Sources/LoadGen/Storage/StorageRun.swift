@@ -148,7 +148,7 @@ package enum StorageRun {
         do throws(LabError) {
             let files = try RunFiles.write(
                 report, results: results, metrics: StorageOutcome.families(outcomes, identity: report.identity))
-            StandardError.write("files  " + files.joined(separator: "\n       ") + "\n")
+            StandardError.write("The report, with charts:\n  \(files[0])\n")
         } catch {
             throw LoadGenError.failed(error.description)
         }

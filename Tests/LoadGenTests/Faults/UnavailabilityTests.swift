@@ -81,7 +81,7 @@ import Testing
         let text = ConsoleReport.render(report, files: [])
         #expect(text.contains("INVALID"))
         let detail = "kill of leader stopped writes for 2.01 s, with a bound of 1.50 s (exceeded 1 of 1 times)"
-        #expect(text.contains("✗ unavailability_bounded: " + detail), "\(text)")
+        #expect(text.replacing("\n    ", with: " ").contains("✗ unavailability_bounded: " + detail), "\(text)")
         #expect(text.contains("EXCEEDED ×1"))
         let metrics = PrometheusReport.render(report)
         for line in ["loadgen_run_valid", "loadgen_check_passed", "loadgen_chaos_unavailability_exceeded_total"] {

@@ -28,7 +28,7 @@ package struct FigureVerdict: Encodable, Hashable, Sendable {
 
     /// Tells readers what `±` means, and how to reduce it.
     static let explanation: String =
-        "± is a figure's uncertainty: its variation during the measurement, plus the noise of a shared machine.\n"
+        "± is a figure's uncertainty: its variation during the measurement, plus the noise of a shared machine. "
         + "To reduce it, use a longer --duration or dedicated processors. To compare two setups, use 'compare'."
 
     init(_ measured: MeasuredFigure, in report: RunReport) {
@@ -38,10 +38,12 @@ package struct FigureVerdict: Encodable, Hashable, Sendable {
         let shares = noises.map(\.share) + [measured.scatter].compactMap(\.self)
         uncertainty = shares.isEmpty ? nil : shares.reduce(0, +)
         // A check of the machine names every affected window, but not how badly. The window's own noise gives that.
+        let row = report.scenarios.first { $0.scenario == name }
+        let own = [name] + report.scenarios.filter { row?.isPart(of: $0) == true }.map(\.scenario)
         let failed = report.checks.filter { check in
             guard !check.passed, check.check != Check.threshold else { return false }
             guard let figures = check.figures else { return true }
-            return !check.isNoise && figures.contains { $0 == name || ScenarioTable.isPart(name, of: $0) }
+            return !check.isNoise && figures.contains(where: own.contains)
         }
         warnings =
             failed.filter { !$0.isFailure }.map(\.check) + noises.filter { $0.degree == .warning }.map(\.limit.check)

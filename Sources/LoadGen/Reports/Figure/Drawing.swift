@@ -1,5 +1,6 @@
 // The SVG elements of report figures. Colours are CSS classes of `FigureStyle`, so a figure looks the same in a page
-// and in a standalone file, in light and dark mode. A drawing has no external references.
+// and in a standalone file. A drawing has no external references.
+import Base
 
 /// One drawing, under construction. Later elements cover earlier ones.
 public struct Drawing: Hashable, Sendable {
@@ -15,7 +16,7 @@ public struct Drawing: Hashable, Sendable {
     /// The width in SVG units.
     public let width: Double
     /// The height in SVG units.
-    public let height: Double
+    public internal(set) var height: Double
     /// The description for screen readers.
     public let label: String
     /// The SVG elements added so far.
@@ -39,13 +40,13 @@ public struct Drawing: Hashable, Sendable {
         let (left, top) = (min(corner.x, opposite.x), min(corner.y, opposite.y))
         content += "<rect class=\"\(style)\" x=\"\(number(left))\" y=\"\(number(top))\" "
         content += "width=\"\(number(abs(corner.x - opposite.x)))\" height=\"\(number(abs(corner.y - opposite.y)))\""
-        content += title.map { "><title>\(Page.escaped($0))</title></rect>" } ?? "/>"
+        content += title.map { "><title>\(Self.escaped($0))</title></rect>" } ?? "/>"
     }
 
     /// Adds a circle, with `title` as its tooltip.
     public mutating func dot(_ style: String, _ at: Point, radius: Double = 3, title: String? = nil) {
         content += "<circle class=\"\(style)\" cx=\"\(number(at.x))\" cy=\"\(number(at.y))\" r=\"\(number(radius))\""
-        content += title.map { "><title>\(Page.escaped($0))</title></circle>" } ?? "/>"
+        content += title.map { "><title>\(Self.escaped($0))</title></circle>" } ?? "/>"
     }
 
     /// A line through all points; a missing one leaves a gap. A point between two gaps becomes a dot.
@@ -56,13 +57,6 @@ public struct Drawing: Hashable, Sendable {
             guard points.count > 1 else { continue }
             path(style + " curve", "M" + points.map { "\(number($0.x)) \(number($0.y))" }.joined(separator: "L"))
         }
-    }
-
-    /// Fills the area between a line and the y coordinate `base`.
-    public mutating func area(_ style: String, _ points: [Point], base: Double) {
-        guard let first = points.first, let last = points.last else { return }
-        let line = points.map { "\(number($0.x)) \(number($0.y))" }.joined(separator: "L")
-        path(style + " area", "M\(number(first.x)) \(number(base))L\(line)L\(number(last.x)) \(number(base))Z")
     }
 
     /// Many rectangles of one style as one element.
@@ -78,7 +72,7 @@ public struct Drawing: Hashable, Sendable {
     /// Adds plain text, escaping it for XML.
     public mutating func text(_ style: String, _ text: String, _ at: Point, _ anchor: Anchor = .start) {
         content += "<text class=\"\(style)\" x=\"\(number(at.x))\" y=\"\(number(at.y))\" "
-        content += "text-anchor=\"\(anchor.rawValue)\">\(Page.escaped(text))</text>"
+        content += "text-anchor=\"\(anchor.rawValue)\">\(Self.escaped(text))</text>"
     }
 
     /// Draws a vertical axis: a rule from `left` to `right` at about `count` ticks, with a label to its left.
@@ -90,14 +84,33 @@ public struct Drawing: Hashable, Sendable {
         }
     }
 
-    /// Draws a horizontal axis: a mark below `bottom` at about `count` ticks, with a label under it.
-    mutating func marks(_ scale: Scale, count: Int, bottom: Double, label: (Double) -> String) {
-        for tick in scale.ticks(count) {
-            let place = scale.place(tick)
-            line("axis", (place, bottom), (place, bottom + 3))
-            text("", label(tick), (place, bottom + 15), .middle)
+    /// Centres each text at its place on one line, from left to right. One that would touch the previous is left out.
+    mutating func labels(_ style: String, _ labels: [(at: Double, text: String)], y: Double) {
+        var free: Double = 0
+        for label in labels.sorted(by: { $0.at < $1.at }) {
+            let half = Self.width(of: label.text) / 2
+            let middle = max(half, min(label.at, width - half))
+            guard middle - half >= free else { continue }
+            text(style, label.text, (middle, y), .middle)
+            free = middle + half + 4
         }
     }
+
+    /// An estimate of a label's width, as the font is the reader's.
+    static func width(of text: String) -> Double { 7 * Double(text.count) }
+
+    /// The drawing with lines of a heading above it, and of small print below it.
+    func framed(head: [String], foot: [String]) -> Drawing {
+        let top = 12 + 22 * Double(head.count)
+        var frame = Drawing(width: width + 24, height: top + height + 15 * Double(foot.count) + 12, label: label)
+        for (line, words) in head.enumerated() { frame.text("title", words, (12, 26 + 22 * Double(line))) }
+        frame.content += "<g transform=\"translate(12 \(number(top)))\">\(content)</g>"
+        for (line, words) in foot.enumerated() { frame.text("", words, (12, top + height + 15 * Double(line + 1))) }
+        return frame
+    }
+
+    /// XML can't hold control characters, and a name may have some.
+    private static func escaped(_ text: String) -> String { Page.escaped(text.printable) }
 
     private mutating func path(_ style: String, _ steps: String) {
         content += "<path class=\"\(style)\" d=\"\(steps)\"/>"
@@ -112,14 +125,14 @@ public struct Drawing: Hashable, Sendable {
     /// The SVG element to embed in a page that has the style sheet of ``Page``.
     public var inline: String {
         "<svg viewBox=\"0 0 \(number(width)) \(number(height))\" role=\"img\" "
-            + "aria-label=\"\(Page.escaped(label))\">\(content)</svg>"
+            + "aria-label=\"\(Self.escaped(label))\">\(content)</svg>"
     }
 
     /// The drawing as a standalone SVG file, for example for a README.
     public var file: String {
         "<svg xmlns=\"http://www.w3.org/2000/svg\" viewBox=\"0 0 \(number(width)) \(number(height))\" "
             + "width=\"\(number(width))\" height=\"\(number(height))\" role=\"img\" "
-            + "aria-label=\"\(Page.escaped(label))\"><style>\(FigureStyle.file)</style>"
+            + "aria-label=\"\(Self.escaped(label))\"><style>\(FigureStyle.file)</style>"
             + "<rect class=\"paper\" width=\"100%\" height=\"100%\"/>\(content)</svg>\n"
     }
 }

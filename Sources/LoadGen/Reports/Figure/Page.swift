@@ -20,18 +20,20 @@ public enum FigureStyle {
         """
         svg text { fill: var(--faint); font: 12px system-ui, sans-serif; } svg text.strong { fill: var(--ink); }
         svg text.head { fill: var(--ink); font-weight: 600; font-size: 12px; }
-        svg .rule { stroke: var(--rule); } svg .axis { stroke: var(--faint); } svg .band { fill: var(--band); }
+        svg .rule { stroke: var(--rule); } svg .axis { stroke: var(--faint); }
         svg .fault { fill: var(--fault); opacity: .16; } svg .curve { fill: none; stroke-width: 1.6;
-          stroke-linejoin: round; } svg .area { opacity: .16; stroke: none; } svg .thick { stroke-width: 3; }
+          stroke-linejoin: round; } svg .thick { stroke-width: 3; }
         svg .thin { stroke-width: 1.2; } svg .heat { fill: var(--heat); } svg .paper { fill: var(--paper); }
-        svg .hollow { stroke-width: 1.5; }
+        svg .hollow { stroke-width: 1.5; } svg .limit { stroke-dasharray: 6 4; }
+        svg .chosen { fill: var(--better); opacity: .18; }
+        svg text.title { fill: var(--ink); font-weight: 600; font-size: 16px; }
 
         """
         + (1...6).map { number in
             let colour = "var(--c\(number))"
             return """
                 svg .c\(number) { fill: \(colour); stroke: \(colour); } svg .c\(number).curve { fill: none; } \
-                svg .c\(number).area, svg rect.c\(number) { stroke: none; } svg text.c\(number) { stroke: none; } \
+                svg rect.c\(number) { stroke: none; } svg text.c\(number) { stroke: none; } \
                 svg .c\(number).hollow { fill: var(--paper); }
 
                 """
@@ -41,9 +43,13 @@ public enum FigureStyle {
             return "svg .\(verdict) { fill: \(colour); stroke: \(colour); }\n"
         }.joined()
         + (1...5).map { "svg .h\($0) { opacity: \([0.1, 0.22, 0.38, 0.56, 0.8][$0 - 1]); }\n" }.joined()
+        + "svg text.halo.halo { stroke: var(--paper); stroke-width: 3; paint-order: stroke; }\n"
 
-    /// The style sheet of a standalone file.
-    static let file = colours + marks
+    /// The style sheet of a standalone file. It has the light colours as values, because editors of slides know no
+    /// variables.
+    static let file: String = marks.replacing(/var\((--\w+)\)/) { variable in
+        colours.split(separator: "\(variable.1): ")[1].prefix { $0 != ";" }
+    }
 }
 
 /// HTML around figures and tables.
@@ -143,7 +149,6 @@ public enum Page {
           display: flex; flex-direction: column; } .headline h2 { font-size: 1em; margin: 0; }
         .headline b { font-size: 1.9em; line-height: 1.3; white-space: nowrap; }
         .headline p { font-size: 14px; margin: 0 0 .3em; }
-        .headline .floor { font-size: 13px; margin: auto 0 0; padding-top: .4em; border-top: 1px solid var(--rule); }
         .verdict { border-left: .35em solid var(--better); padding: .5em .9em; background: var(--band); margin: 1em 0; }
         .verdict.bad { border-color: var(--worse); } .verdict strong { font-size: 1.3em; } .verdict p { margin: 0; }
         pre { font-size: 12px; overflow-x: auto; } summary { color: var(--faint); cursor: pointer; }
@@ -156,6 +161,7 @@ public enum Page {
           gap: 1.4em 2em; }
         figure { margin: .6em 0; break-inside: avoid; min-width: 0; } figure svg { display: block; width: 100%;
           height: auto; } figcaption { color: var(--faint); font-size: 13px; margin-top: .3em; }
+        .run figure { overflow-x: auto; } .run figure svg { min-width: 44em; } .run .answer { max-width: none; }
         .plot { padding: 0; width: 13em; } .plot svg { display: block; width: 13em; height: auto; }
         .better { color: var(--better); } .worse { color: var(--worse); } .same { color: var(--same); }
         .unclear, .none { color: var(--unclear); } .warning { color: var(--c2); } .bold { font-weight: 700; }

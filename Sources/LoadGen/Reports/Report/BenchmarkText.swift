@@ -13,9 +13,8 @@ public enum BenchmarkText {
                 (1e9 / result.operationsPerSecond, "ns/op"), (result.operationsPerSecond, "ops/s"),
                 (result.payloadBytesPerSecond / 1e6, "MB/s"),
             ]
-            let latency = result.response ?? result.service
             for (quantile, name) in [(0.5, "p50-ns"), (0.99, "p99-ns"), (1, "max-ns")] {
-                if let seconds = latency?.value(at: quantile) { figures.append((seconds * 1e9, name)) }
+                if let seconds = result.latency?.value(at: quantile) { figures.append((seconds * 1e9, name)) }
             }
             let cells = figures.map { "\(NumberText.fixed($0.0, $0.0 < 100 ? 3 : 0)) \($0.1)" }
             text += "Benchmark\(name(result.scenario))-\(report.environment.vcpus)\t\(result.counts.ok)\t"

@@ -14,10 +14,10 @@ public enum CSVReport {
     public static func render(_ report: RunReport) -> String {
         var text = line(columns)
         for result in report.scenarios {
-            let (latency, counts) = (result.response ?? result.service, result.counts)
+            let (latency, counts) = (result.latency, result.counts)
             var fields = [
                 report.run, "\(report.valid)", result.scenario, result.operation, result.loop.rawValue,
-                result.clock ?? "", "\(result.clients)",
+                result.response != nil ? "response" : result.service != nil ? "service" : "", "\(result.clients)",
             ]
             fields += [counts.ok, counts.error, counts.unknown, counts.retries].map { "\($0)" }
             let numbers = [

@@ -105,6 +105,20 @@ public struct FailoverResult: Codable, Hashable, Sendable {
     public var counts: OperationCounts { trials.reduce(OperationCounts()) { $0 + $1.counts } }
     /// Whether any trial's gap is only a lower bound.
     public var isCensored: Bool { trials.contains(where: \.censored) }
+
+    /// Lines about all trials together. A run has too few of them for a p99.
+    var summary: [String] {
+        let times = [gaps.minimum, gaps.median, gaps.maximum].map(NumberText.milliseconds)
+        let replaced = [replacements.median, replacements.maximum].map(NumberText.milliseconds)
+        let (rate, all) = (NumberText.rate(offeredPerSecond), counts)
+        let lines = [
+            "failover \(fault) ×\(trials.count)   write gap min \(times[0]) median \(times[1]) max "
+                + "\(isCensored ? "at least " : "")\(times[2]) ms   under \(rate) writes/s",
+            "  elections \(elections)   refused \(all.error)   unknown \(all.unknown)   retries \(all.retries)",
+            "  leader replaced in \(replacements.count) of them, after median \(replaced[0]) max \(replaced[1]) ms",
+        ]
+        return replacements.count > 0 ? lines : lines.dropLast()
+    }
 }
 
 /// The result of reading back the acknowledged writes that a run tracked.

@@ -10,34 +10,15 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         /// Acknowledged records, acknowledged writes of keys, and the longest gap after a killed leader.
         case ingest, writes, failover
 
-        /// The minimum rate, or for a failover the maximum in seconds. See ``HeadlineFigure/originOfTargets``.
-        public var target: Double {
+        /// The heading, which puts and gets of the skip list share; the unit; and the minimum rate, or for a failover
+        /// the maximum in seconds. See ``HeadlineFigure/originOfTargets``.
+        fileprivate var facts: (subject: String, unit: String, target: Double) {
             switch self {
-            case .skipListPut: 1_700_000
-            case .skipListGet: 3_900_000
-            case .ingest: 100_000
-            case .writes: 2960
-            case .failover: 0.55
-            }
-        }
-
-        /// The heading. Puts and gets of the skip list share one.
-        var subject: String {
-            switch self {
-            case .skipListPut, .skipListGet: "Skip list"
-            case .ingest: "Ingest"
-            case .writes: "Writes"
-            case .failover: "Failover"
-            }
-        }
-
-        fileprivate var unitText: String {
-            switch self {
-            case .skipListPut: "puts/s"
-            case .skipListGet: "gets/s"
-            case .ingest: "records/s"
-            case .writes: "writes/s"
-            case .failover: "ms"
+            case .skipListPut: ("Skip list", "puts/s", 1_700_000)
+            case .skipListGet: ("Skip list", "gets/s", 3_900_000)
+            case .ingest: ("Ingest", "records/s", 100_000)
+            case .writes: ("Writes", "writes/s", 2960)
+            case .failover: ("Failover", "ms", 0.55)
             }
         }
     }
@@ -50,7 +31,7 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
 
     /// Says to readers why the targets are these numbers.
     static let originOfTargets =
-        "The targets come from the READMEs of two other projects, which measured on other machines:\n"
+        "The targets come from the READMEs of two other projects, which measured on other machines: "
         + "Sentinel (skip list and ingest, on an Intel i9) and SisyphusDB (writes and failover)."
 
     /// What was measured.
@@ -59,14 +40,14 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
     public let value: Double
     /// The unit of `value` and `target`.
     public let unit: Unit
-    /// See ``Kind/target``.
+    /// The minimum rate, or for a failover the maximum in seconds.
     public let target: Double
     /// Whether the value is on the good side of the target.
     public private(set) var met: Bool
     /// The 99th percentile of the service time, for ingest that of a batch.
     public private(set) var p99Seconds: Double?
     /// For the skip list, the rate with random keys. Reports lead with it.
-    private(set) var randomValue: Double?
+    private var randomValue: Double?
     /// For ingest, the 99th percentile of the response time in the open loop `ingest_100k`.
     private(set) var pacedP99Seconds: Double?
     /// For writes, the longest time without an answer.
@@ -94,8 +75,8 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         self.figure = figure
         self.value = value
         unit = figure == .failover ? .seconds : .perSecond
-        target = figure.target
-        met = figure == .failover ? value < figure.target : value >= figure.target
+        target = figure.facts.target
+        met = figure == .failover ? value < target : value >= target
     }
 
     /// The figures that `report` has, in printing order. Rates count only from the suites for which targets are set.
@@ -113,8 +94,8 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
 
     private static func result(_ scenario: String, _ report: RunReport) -> ScenarioResult? {
         // No option of a run changes the load of the skip list.
-        guard report.isSuite || report.suite == "broker" || scenario.hasPrefix("skiplist_") else { return nil }
-        return report.scenarios.first { $0.scenario == scenario }
+        let isFixed = report.isSuite || report.suite == "broker"
+        return report.scenarios.first { $0.scenario == scenario && (isFixed || $0.loop == .inProcess) }
     }
 
     /// The server's memtable has the hash index. The oldest runs measured only the plain list.
@@ -125,8 +106,6 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         figure.randomValue = result(ordered.scenario + "_random", report)?.operationsPerSecond
         figure.note = figure.randomValue == nil ? "one thread, in key order" : "one thread, random keys"
         figure.verdict = report.verdict(on: ordered.scenario + (figure.randomValue == nil ? "" : "_random"))
-        // A get copies nothing and has no floor.
-        if kind == .skipListPut { figure.setFloor(copying: ordered, copies: 1, report) }
         return figure
     }
 
@@ -145,7 +124,6 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
             figure.note = "p99 \(milliseconds(p99)) per batch"
         }
         let replicas = max(1, min(report.nodes, 3))
-        figure.setFloor(copying: closed, copies: replicas, report)
         if let disk = report.floor?.bytesPerSecond { figure.setFloor(writing: closed, replicas: replicas, at: disk) }
         return figure
     }
@@ -188,21 +166,11 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
         return figure
     }
 
-    /// The rate at which the payload can be copied.
-    private mutating func setFloor(copying result: ScenarioResult, copies: Int, _ report: RunReport) {
-        guard let memcpy = report.machineFloors?.memcpyBytesPerSecond else { return }
-        let rate = memcpy * result.operationsPerSecond / result.payloadBytesPerSecond / Double(copies)
-        guard rate.isFinite else { return }
-        (floor, floorUnit) = (rate, .perSecond)
-        floorNote = copies == 1 ? "one memcpy" : "one memcpy for each of \(copies) replicas"
-    }
-
-    /// The rate at which the disk takes the payload, if that is lower. The servers share this one disk.
+    /// The rate at which the disk takes the payload. The servers share this one disk.
     private mutating func setFloor(writing result: ScenarioResult, replicas: Int, at bytesPerSecond: Double) {
         let rate = bytesPerSecond * result.operationsPerSecond / result.payloadBytesPerSecond / Double(replicas)
         guard rate.isFinite else { return }
         note = "\(NumberText.threeDigits(result.payloadBytesPerSecond / 1e6)) MB/s" + (note.isEmpty ? "" : ", " + note)
-        guard rate < floor ?? .infinity else { return }
         (floor, floorUnit) = (rate, .perSecond)
         floorNote = "\(NumberText.threeDigits(bytesPerSecond / 1e6)) MB/s of disk for "
         floorNote += NumberText.counted(replicas, "replica")
@@ -218,17 +186,18 @@ public struct HeadlineFigure: Encodable, Hashable, Sendable {
 
     private static func milliseconds(_ seconds: Double) -> String { NumberText.threeDigits(seconds * 1000) + " ms" }
 
-    /// `12 100` and `writes/s`.
-    var valueText: (number: String, unit: String) {
-        (NumberText.threeDigits(unit == .seconds ? value * 1000 : value), figure.unitText)
-    }
+    /// A line of the table: `12 100`, `writes/s`, `p99 9.90 ms`, `≥ 2 960: met`, `± 4 %`.
+    typealias Line = (number: String, unit: String, note: String, target: String, verdict: String)
 
-    /// The number to lead with, if that is not the one that the target applies to.
-    var randomText: String? { randomValue.map(NumberText.threeDigits) }
-
-    /// `≥ 2 960`, `< 550 ms`.
-    var targetText: String {
-        unit == .seconds ? "< " + Self.milliseconds(target) : "≥ " + NumberText.threeDigits(target)
+    /// The line to lead with, and for the skip list a second one that the target applies to.
+    var lines: [Line] {
+        let number = NumberText.threeDigits(unit == .seconds ? value * 1000 : value)
+        let bound = unit == .seconds ? "< " + Self.milliseconds(target) : "≥ " + NumberText.threeDigits(target)
+        let (name, goal, judged) = (figure.facts.unit, "\(bound): \(met ? "met" : "missed")", verdict?.text ?? "")
+        guard let randomValue else { return [(number, name, note, goal, judged)] }
+        // The uncertainty of the skip list is that of its random keys.
+        let ordered: Line = (number, name, "in key order", goal, verdict?.quotable == false ? judged : "")
+        return [(NumberText.threeDigits(randomValue), name, note, "", judged), ordered]
     }
 
     /// In the unit of the value: `0.320 ms (2 syncs)`, `400 000/s (each client waits for 1 sync: 0.160 ms)`.
@@ -254,9 +223,9 @@ extension RunReport {
     /// The headline figures under their headings. A suite also lists the headings that it has no figure for.
     var headline: [(subject: String, figures: [HeadlineFigure])] {
         let all = HeadlineFigure.all(of: self)
-        let subjects = HeadlineFigure.Kind.allCases.filter { $0 != .skipListGet }.map(\.subject)
+        let subjects = HeadlineFigure.Kind.allCases.filter { $0 != .skipListGet }.map(\.facts.subject)
         return subjects.compactMap { subject in
-            let figures = all.filter { $0.figure.subject == subject }
+            let figures = all.filter { $0.figure.facts.subject == subject }
             return figures.isEmpty && !isSuite ? nil : (subject, figures)
         }
     }

@@ -13,16 +13,15 @@ public enum HistogramLog {
         let moment = WallTime(milliseconds: series.startedMilliseconds).iso8601
         text += "#[StartTime: \(start) (seconds since epoch), \(moment)]\n"
         text += "\"StartTimestamp\",\"Interval_Length\",\"Interval_Max\",\"Interval_Compressed_Histogram\"\n"
-        var hasLines = false
-        for scenario in series.scenarios {
-            let tag = scenario.scenario.filter { $0 != "," && !$0.isWhitespace }
-            for point in scenario.points {
-                guard let histogram = point.histogram else { continue }
-                hasLines = true
-                let numbers = [point.fromSeconds, point.seconds, (point.maximumSeconds ?? 0) * 1000]
-                text += "Tag=\(tag),\(numbers.map { NumberText.fixed($0, 3) }.joined(separator: ",")),\(histogram)\n"
+        // Readers of the log expect its lines in order of time, and loads may overlap.
+        let points = series.scenarios.flatMap { scenario in scenario.points.map { (scenario.scenario, $0) } }
+        let lines = points.sorted { $0.1.fromSeconds < $1.1.fromSeconds }.compactMap { name, point in
+            let tag = name.filter { $0 != "," && !$0.isWhitespace }
+            let numbers = [point.fromSeconds, point.seconds, (point.maximumSeconds ?? 0) * 1000]
+            return point.histogram.map {
+                "Tag=\(tag),\(numbers.map { NumberText.fixed($0, 3) }.joined(separator: ",")),\($0)\n"
             }
         }
-        return hasLines ? text : nil
+        return lines.isEmpty ? nil : text + lines.joined()
     }
 }

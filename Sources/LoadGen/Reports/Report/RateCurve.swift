@@ -1,6 +1,5 @@
 // How a system answers at rates that were offered to it: the result of `LoadGen search` and `LoadGen sweep`. Times are
 // response times, from the moment at which an operation was due.
-import Base
 
 /// The measurements at one offered rate.
 public struct RatePoint: Codable, Hashable, Sendable {
@@ -76,57 +75,9 @@ public struct RateCurve: Codable, Hashable, Sendable {
 
     /// The confirmed rate, or a sweep's knee. A search's points lie only where it probed, so their knee means nothing.
     func answer(isSearch: Bool) -> RatePoint? { sustained ?? (isSearch ? nil : knee) }
-}
 
-// MARK: text
-
-extension RateCurve {
-    private static let barMax = 32
-    private static let eighthRootOfTen = 1.333_521_432
-
-    /// Returns a table of the rates in ascending order, followed by the conclusion.
-    public func text(isSearch: Bool) -> String {
-        var table = TextTable(
-            [
-                "offered/s", "done/s", "p50", "p99", "p99.9", "max ms", "backlog/s", "LoadGen lag p99", "",
-                "p99, log scale",
-            ],
-            rightAligned: [0, 1, 2, 3, 4, 5, 6, 7])
-        let answer = answer(isSearch: isSearch)
-        for point in points.sorted(by: { $0.offeredPerSecond < $1.offeredPerSecond }) {
-            let response = point.response
-            let mark = point != answer ? "" : sustained == nil ? "◀ knee" : "◀ sustained"
-            table.add([
-                NumberText.rate(point.offeredPerSecond), NumberText.rate(point.achievedPerSecond),
-                NumberText.milliseconds(response.value(at: 0.5)), NumberText.milliseconds(response.value(at: 0.99)),
-                NumberText.milliseconds(response.value(at: 0.999)), NumberText.milliseconds(response.maximum),
-                NumberText.rate(max(0, point.backlogPerSecond)), NumberText.milliseconds(point.latenessP99Seconds),
-                point.isSustained ? "ok" : "✗", Self.bar(response) + (mark.isEmpty ? "" : " " + mark),
-            ])
-        }
-        return "\(workload) under \(objective)\n" + table.lines.map { $0 + "\n" }.joined() + reasons
-            + conclusion(isSearch: isSearch) + "\n"
-    }
-
-    /// Eight characters for each factor of ten above 0.1 ms.
-    private static func bar(_ response: LatencySummary) -> String {
-        let seconds = response.value(at: 0.99) ?? response.maximum
-        var length = 0
-        var limit = 1e-4
-        while length < barMax, seconds > limit {
-            length += 1
-            limit *= eighthRootOfTen
-        }
-        return String(repeating: "▇", count: max(1, length))
-    }
-
-    private var reasons: String {
-        points.filter { !$0.isSustained }.sorted { $0.offeredPerSecond < $1.offeredPerSecond }.map {
-            "  ✗ \(NumberText.rate($0.offeredPerSecond))/s: \($0.misses.joined(separator: "; "))\n"
-        }.joined()
-    }
-
-    private func conclusion(isSearch: Bool) -> String {
+    /// The answer in one line.
+    func conclusion(isSearch: Bool) -> String {
         if let sustained {
             return "highest rate that meets \(objective): \(NumberText.rate(sustained.offeredPerSecond))/s"
         }

@@ -1,7 +1,6 @@
 // Puts a report into its folder. Each file is written under a temporary name, made durable and renamed, so that a
 // reader never sees half a report and an interrupted writer leaves the old one.
 internal import Foundation
-internal import Glibc
 
 /// The files of a run, in `<results>/runs/<run-id>/`, and those of all runs, beside `runs`.
 public enum RunFiles {
@@ -45,7 +44,8 @@ public enum RunFiles {
             throw LabError("can't create \(folder) (\(error)); choose another place with --results or use --no-write")
         }
         let files: [(name: String, text: String?)] = [
-            ("report.html", RunPage.render(report)), ("run.json", try JSONReport.encode(report)),
+            ("report.html", RunPage.render(report)), ("report.svg", RunFigures(report).slide),
+            ("run.json", try JSONReport.encode(report)),
             ("run.prom", metrics), ("run.om", OpenMetricsReport.render(report)),
             ("run.hlog", HistogramLog.render(report)), ("bench.txt", BenchmarkText.render(report)),
             ("report.md", MarkdownReport.render(report)), ("run.csv", CSVReport.render(report)),
@@ -72,26 +72,11 @@ public enum RunFiles {
 
     /// Writes `text` to a temporary name beside `path`, syncs it, and renames it into place.
     public static func replace(_ path: String, with text: String) throws(LabError) {
-        let temporary = "\(path).\(getpid()).tmp"
-        let file = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
-        guard file >= 0 else { throw LabError("open", temporary, errno: errno) }
-        let bytes = Array(text.utf8)
-        var written = 0
-        while written < bytes.count {
-            let count = bytes[written...].withUnsafeBytes { Glibc.write(file, $0.baseAddress, $0.count) }
-            if count < 0, errno == EINTR { continue }
-            guard count > 0 else {
-                let code = errno
-                close(file)
-                unlink(temporary)
-                throw LabError("write", temporary, errno: code, remedy: "free some space, or choose another --results")
-            }
-            written += count
+        do {
+            try Data(text.utf8).write(to: URL(fileURLWithPath: path), options: .atomic)
+        } catch {
+            let reason = error.localizedDescription
+            throw LabError("can't write \(path) (\(reason)); free some space, or choose another --results")
         }
-        let synced = fsync(file)
-        let code = errno
-        close(file)
-        guard synced == 0 else { throw LabError("fsync", temporary, errno: code) }
-        guard rename(temporary, path) == 0 else { throw LabError("rename", temporary, errno: errno) }
     }
 }

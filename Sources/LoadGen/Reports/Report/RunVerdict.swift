@@ -11,21 +11,21 @@ struct RunVerdict {
     /// More figures than these are counted, not named.
     private static let namesMax: Int = 4
 
-    init(_ report: RunReport) {
+    /// - Parameter isListed: ``findings(_:)`` follow the reason, which then does not repeat them.
+    init(_ report: RunReport, isListed: Bool = false) {
         let word = RunPage.word(report)
         self.word = word.prefix(1).uppercased() + word.dropFirst()
         let failed = report.checks.filter { !$0.passed }
         if report.dataCheckFailed {
-            reason = Self.first(of: failed.filter(\.isAboutData))
+            reason = isListed ? "don't quote these numbers" : Self.first(of: failed.filter(\.isAboutData))
         } else if report.state != .complete {
-            let line: Substring? = report.failure?.split(separator: "\n").first
-            reason = line.map { String($0) } ?? "the run was interrupted; these are the results so far"
+            reason = report.failureLines.first ?? "the run was interrupted; these are the results so far"
         } else if !report.valid {
             let voiding = failed.filter { $0.voidsRun && !$0.isNoise } + failed.filter { $0.voidsRun && $0.isNoise }
             let remedy = voiding.first.flatMap { CheckTable.rule(of: $0.check) }.map { ". Remedy: \($0.remedy)" }
-            reason = Self.first(of: voiding) + "; " + Self.prohibition(report) + (remedy ?? "")
+            reason = (isListed ? "" : Self.first(of: voiding) + "; ") + Self.prohibition(report) + (remedy ?? "")
         } else {
-            reason = Self.assurance(report, warnings: failed)
+            reason = Self.assurance(report, warnings: failed, isListed: isListed)
         }
     }
 
@@ -47,18 +47,21 @@ struct RunVerdict {
         return "don't quote \(list(marked)); the other figures are valid"
     }
 
-    private static func assurance(_ report: RunReport, warnings: [Check]) -> String {
+    private static func assurance(_ report: RunReport, warnings: [Check], isListed: Bool) -> String {
         var parts: [String] = []
-        if let missed = warnings.first(where: \.isFailure) { parts.append("a threshold was missed (\(missed.detail))") }
+        if let missed = warnings.first(where: \.isFailure) {
+            parts.append("a threshold was missed" + (isListed ? "" : " (\(missed.detail))"))
+        }
         let readBack = report.verification.map { $0.keysChecked &+ $0.recordsChecked } ?? 0
         if readBack > 0 { parts.append("\(NumberText.grouped(readBack)) writes were read back, and none was lost") }
         if warnings.isEmpty { parts.append("all \(report.checks.count) checks passed") }
         let (figures, verdicts) = (report.measuredFigures, report.figureVerdicts)
         let leading = Set(figures.filter(\.leads).map(\.name))
         let caveats = warnings.filter { !$0.isFailure && $0.figures?.contains(where: leading.contains) != false }
-        if let text = Check.caveats(of: caveats) { parts.append(text) }
+        if let text = Check.caveats(of: caveats) { parts.append(isListed ? "use it with care" : text) }
         let disturbed = verdicts.filter { !$0.quotable }.map(\.figure)
         if !disturbed.isEmpty { parts.append("don't quote \(list(disturbed)), which machine noise disturbed") }
+        if isListed { return parts.isEmpty ? "see the warnings" : parts.joined(separator: "; ") }
         for check in warnings where !check.isFailure && !caveats.contains(check) {
             let others = (check.figures ?? []).filter { !disturbed.contains($0) }
             if !others.isEmpty { parts.append("the warning \(check.check) concerns only \(list(others))") }
@@ -69,23 +72,32 @@ struct RunVerdict {
         return parts.joined(separator: "; ")
     }
 
-    /// A line for each figure that must not be quoted for a reason of its own, each window that was measured again, and
-    /// each check that was not made.
-    static func notes(_ report: RunReport) -> [String] {
-        let isAllVoid =
-            report.state != .complete || report.checks.contains { !$0.passed && $0.voidsRun && $0.figures == nil }
-        // The rows of one window share its noise.
-        var lines: [String] = []
-        for window in report.measuredFigures.flatMap({ $0.noise?.discarded ?? [] }) {
-            if !lines.contains("measured again: \(window)") { lines.append("measured again: \(window)") }
+    /// A line for each rule that failed, however many rows failed it; one for the windows that were measured again; and
+    /// one for each check that was not made.
+    static func findings(_ report: RunReport) -> [String] {
+        let failed = report.checks.filter { !$0.passed }
+        func rule(_ check: Check) -> String {
+            "\(check.isFailure) " + (CheckTable.rule(of: check.check)?.name ?? check.check + check.detail)
         }
-        let marked = isAllVoid ? [] : report.figureVerdicts.filter { !$0.quotable }
-        for verdict in marked {
-            let alike = marked.filter { $0.reason == verdict.reason }.map(\.figure)
-            if alike.first == verdict.figure { lines.append("don't quote \(list(alike)): \(verdict.reason ?? "")") }
+        var seen: Set<String> = []
+        var lines = failed.filter { seen.insert(rule($0)).inserted }.map { check in
+            let others = failed.filter { rule($0) == rule(check) }.dropFirst().map(\.check)
+            let alike = others.isEmpty ? "" : " (likewise \(list(others)))"
+            return "\(check.isFailure ? "✗" : "⚠") \(check.check): \(check.detail)\(alike)"
+        }
+        // The rows of one window share its noise.
+        let windows = report.measuredFigures.flatMap { $0.noise?.discarded ?? [] }
+        if let first = windows.first {
+            lines.append(
+                "measured again: \(first)" + (Set(windows).count > 1 ? ", and \(Set(windows).count - 1) more" : ""))
         }
         return lines + (report.unchecked ?? []).map { "not checked, \($0.check): \($0.reason)" }
     }
+}
+
+extension RunReport {
+    /// The error message, and then the servers' logs.
+    var failureLines: [String] { (failure ?? "").split(separator: "\n").map { String($0) } }
 }
 
 extension Check {

@@ -46,7 +46,7 @@ package struct ReportTable: Sendable {
             moved.insert(kept.remove(at: last), at: 0)
         }
         let isKnown = rows.contains { row in moved.contains { !["", "–"].contains(row.cells[$0]) } }
-        return text(of: kept, indent: "") + (isKnown ? "\n" + text(of: [0] + moved, indent: "  ") : "")
+        return text(of: kept, indent: "") + (isKnown ? "\n" + text(of: [0] + moved, indent: "  ") + "\n" : "")
     }
 
     private static func total(_ widths: [Int]) -> Int { widths.reduce(-2) { $0 + $1 + 2 } }
@@ -86,6 +86,6 @@ package struct ReportTable: Sendable {
                 lines.append(parts.joined(separator: "  "))
             }
         }
-        return Terminal.wrapped(lines.map { String((indent + $0).reversed().drop { $0 == " " }.reversed()) })
+        return Terminal.wrapped(lines.map { indent + $0 })
     }
 }

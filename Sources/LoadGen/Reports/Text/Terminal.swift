@@ -10,16 +10,17 @@ package enum Terminal {
     package static func wrapped(_ paragraphs: [String]) -> String {
         paragraphs.map { paragraph in
             let indent = String(repeating: " ", count: min(paragraph.prefix { $0 == " " }.count, 8) + 2)
-            return lines(of: paragraph.printable, width: width, indent: indent).map { $0 + "\n" }.joined()
+            let trimmed = String(paragraph.printable.reversed().drop { $0 == " " }.reversed())
+            return lines(of: trimmed, width: width, indent: indent).map { $0 + "\n" }.joined()
         }.joined()
     }
 
-    /// Breaks a text after a late clause, else between words, else anywhere. The digits of `12 100` stay together.
+    /// Breaks a text after a late clause, else between words, else anywhere. `12 100 ms` stays together.
     static func lines(of text: String, width: Int, indent: String = "") -> [String] {
         var (lines, rest, prefix) = ([String](), Array(text)[...], "")
         while case let room = max(1, width - prefix.count), rest.count > room {
             let spaces = rest.indices.prefix(room + 1).dropFirst().filter { place in
-                let isInNumber = rest[place - 1].isNumber && rest[(place + 1)...].first?.isNumber == true
+                let isInNumber = String(rest[(place - 1)...].prefix(5)).starts(with: /\d (\d|%|m?s\b)/)
                 return rest[place] == " " && rest[place - 1] != " " && !isInNumber
             }
             let clause = spaces.last { ",;:.·".contains(rest[$0 - 1]) && $0 - rest.startIndex > room * 3 / 4 }
