@@ -317,8 +317,8 @@ let package = Package(
         part(
             "LabComparison", in: "LoadGen/Comparison",
             [
-                "Base", "CommandOptions", "LabCluster", "LabKit", "LabScenarios", "LoadCore", "Memory", "StorageLab",
-                "Telemetry", "UserInput", arguments,
+                "Base", "CommandOptions", "LabCluster", "LabKit", "LabScenarios", "LoadCore", "StorageLab", "Telemetry",
+                "UserInput", arguments,
             ], unoptimized),
         part(
             "LoadGenCommands", in: "LoadGen/Commands",

@@ -1,4 +1,4 @@
-// Tests the commands `list`, `reproduce`, `verify` and `costs`.
+// Tests the commands `list`, `reproduce` and `verify`.
 import ArgumentParser
 import Foundation
 import LabKit
@@ -76,19 +76,6 @@ import Testing
         #expect(throws: LoadGenError.self) { try verify("nothing") }
     }
 
-    @Test func costsAreHeldAgainstTheirLimits() {
-        let kept = CostRow.greatest(.syncs, "syncs", "", [0.03, 0.05, 0.04], atMost: 0.05)
-        #expect(kept.isKept && kept.value == 0.05 && kept.limit == "≤ 0.0500")
-        #expect(!CostRow.median(.catchup, "share", "", [0.6, 0.9, 0.65], atLeast: 0.7).isKept)
-        #expect(CostRow.median(.catchup, "rate", "", [1, 2, 3, 4, 5, 6]).low == 1)
-        var result = CostReport(
-            id: "c", started: "", environment: environment(), backend: "posix", transport: "tcp", seed: 1, rows: [kept])
-        #expect(result.markdown.contains("Every cost is within its limit."))
-        result.rows[0].atMost = 0.04
-        #expect(result.markdown.contains("Over the limit: syncs.") && result.page.contains("Over the limit"))
-        #expect(result.prometheus.contains("loadgen_cost_kept{"))
-    }
-
     @Test func figuresOfChildrenAreRead() throws {
         let text = """
             # TYPE strata_log_syncs_total counter
@@ -97,13 +84,5 @@ import Testing
             strata_log_syncs_total_more 9
             """
         #expect(["strata_log_syncs_total", "strata_other"].map(MetricsPage(Array(text.utf8)).sum) == [7, 0])
-    }
-
-    @Test func wrongCostsAreRefused() throws {
-        for line in [["--rounds", "0"], ["--mib", "1"], ["--minutes", "0"], ["--loadgen", "/nothing"]] {
-            #expect(throws: LoadGenError.self) { try CostsCommand.parse(line).check() }
-        }
-        #expect(try CostsCommand.parse([]).chosen == [.syncs, .idle, .catchup])
-        #expect(throws: (any Error).self) { try CostsCommand.parse(["speed"]) }
     }
 }

@@ -47,7 +47,7 @@ struct LoadGenCommand: ParsableCommand {
             CommandGroup(
                 name: "Further",
                 subcommands: [
-                    SweepCommand.self, FailoverCommand.self, ChaosCommand.self, StorageCommand.self, CostsCommand.self,
+                    SweepCommand.self, FailoverCommand.self, ChaosCommand.self, StorageCommand.self,
                     DoctorCommand.self, ClusterCommand.self, PeersCommand.self, KafkaCommand.self,
                 ]),
         ],

@@ -1,4 +1,4 @@
-// Writes the result files of comparisons and costs, each one atomically.
+// Writes the result files of comparisons, each one atomically.
 import Foundation
 import LabKit
 import LoadCore

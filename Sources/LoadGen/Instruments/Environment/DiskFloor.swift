@@ -84,33 +84,6 @@ public struct DiskFloor: Codable, Hashable, Sendable {
         return fastest
     }
 
-    private static let transferBytes = 1 << 30
-    private static let chunkBytes = 512 << 10
-    private static let transfers = 3
-
-    /// Measures the bulk transfer rate: writes 1 GiB in large chunks to a preallocated file and syncs it, three times.
-    /// - Returns: bytes per second, the median.
-    public static func transferRate(folder: String) throws(LabError) -> Double {
-        let path = folder + "/transfer-probe.tmp"
-        let chunk = [UInt8](repeating: 0x5A, count: chunkBytes)
-        var rates: [Double] = []
-        for _ in 0..<transfers {
-            let file = try create(path)
-            defer { remove(file, at: path) }
-            let code = posix_fallocate(file, 0, off_t(transferBytes))
-            guard code == 0 else { throw LabError("fallocate", path, errno: code, remedy: "a gibibyte must be free") }
-            let start = MonotonicClock.now()
-            for _ in 0..<transferBytes / chunkBytes {
-                guard write(file, chunk, chunk.count) == chunk.count else {
-                    throw LabError("write", path, errno: errno)
-                }
-            }
-            guard fsync(file) == 0 else { throw LabError("fsync", path, errno: errno) }
-            rates.append(Double(transferBytes) / MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
-        }
-        return Sample(rates).median ?? 0
-    }
-
     /// Creates the empty file of a probe.
     private static func create(_ path: String) throws(LabError) -> Int32 {
         let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
