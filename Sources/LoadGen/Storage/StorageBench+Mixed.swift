@@ -60,9 +60,4 @@ extension StorageBench {
             }
         }
     }
-
-    private func check(_ valueBytes: Int, _ tally: inout StorageTally) throws(StorageError) {
-        tally.bytes += plan.keyBytes + valueBytes
-        try check(valueBytes)
-    }
 }

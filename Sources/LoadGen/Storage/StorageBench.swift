@@ -25,11 +25,15 @@ struct StorageTally: Sendable {
     var seconds: Double { MonotonicClock.seconds(from: start, to: end) }
 }
 
-/// Tells the writer of readwhilewriting that the readers are done.
-final class StorageFlag: Sendable {
-    private let value = Atomic<Bool>(false)
-    var isSet: Bool { value.load(ordering: .relaxed) }
-    func set() { value.store(true, ordering: .relaxed) }
+/// Tells the writer of readwhilewriting when the last reader is done.
+private final class ReaderCount: Sendable {
+    private let remaining: Atomic<Int>
+
+    init(_ count: Int) { remaining = Atomic(count) }
+
+    var isZero: Bool { remaining.load(ordering: .relaxed) == 0 }
+
+    func finishOne() { remaining.subtract(1, ordering: .relaxed) }
 }
 
 struct StorageBench: Sendable {
@@ -44,15 +48,14 @@ struct StorageBench: Sendable {
         defer { subject.countVerb() }
         let readers = verb.isSingle ? 1 : plan.threads
         let hasWriter = verb == .readwhilewriting
-        let readersDone = StorageFlag()
-        let counter = StorageCountdown(readers, then: readersDone)
+        let running = ReaderCount(readers)
         return WorkerThread.runAll(readers + (hasWriter ? 1 : 0), name: "bench") { thread in
             var tally = StorageTally()
             if plan.isTimed { tally.latencies = LatencyHistogram() }
             tally.start = MonotonicClock.now()
             do throws(StorageError) {
                 if hasWriter, thread == readers {
-                    try write(.overwrite, thread, until: readersDone, &tally)
+                    try write(.overwrite, thread, beside: running, &tally)
                 } else {
                     try measure(verb, thread, &tally)
                 }
@@ -60,7 +63,7 @@ struct StorageBench: Sendable {
                 tally.failure = error.description
             }
             tally.end = MonotonicClock.now()
-            if thread < readers { counter.finish() }
+            if thread < readers { running.finishOne() }
             return tally
         }
     }
@@ -73,7 +76,7 @@ struct StorageBench: Sendable {
 
     private func measure(_ verb: StorageVerb, _ thread: Int, _ tally: inout StorageTally) throws(StorageError) {
         switch verb {
-        case .fillseq, .fillrandom, .overwrite, .fillsync: try write(verb, thread, until: nil, &tally)
+        case .fillseq, .fillrandom, .overwrite, .fillsync: try write(verb, thread, beside: nil, &tally)
         case .readrandom, .readmissing, .readwhilewriting: try get(verb, thread, &tally)
         case .mixed: try mix(thread, &tally)
         case .multireadrandom: try multiGet(thread, &tally)
@@ -100,9 +103,31 @@ struct StorageBench: Sendable {
         tally.operations = 1
     }
 
-    /// Puts in key order or at random, until the plan's writes are done or `done` is set.
+    /// The loop of a verb. It repeats `step`, which returns the number of operations that it made, or 0 to end.
+    /// Timing costs one branch unless the run asked for it. The time of a step is divided among its operations.
+    @inline(__always)
+    private func loop(
+        until count: Int, _ tally: inout StorageTally, _ step: (inout StorageTally) throws(StorageError) -> Int
+    ) throws(StorageError) {
+        let isTimed = tally.latencies != nil
+        var last = MonotonicClock.now()
+        while tally.operations < count {
+            let made = try step(&tally)
+            guard made > 0 else { return }
+            if isTimed {
+                let now = MonotonicClock.now()
+                let each = (now - last) / UInt64(made)
+                for _ in 0..<made { tally.latencies?.record(each) }
+                last = now
+            }
+            tally.operations += made
+            if tally.operations & Self.interruptionMask < made, Interruption.isRequested { return }
+        }
+    }
+
+    /// Puts in key order or at random, until the plan's writes or else the `readers` are done.
     private func write(
-        _ verb: StorageVerb, _ thread: Int, until done: StorageFlag?, _ tally: inout StorageTally
+        _ verb: StorageVerb, _ thread: Int, beside readers: ReaderCount?, _ tally: inout StorageTally
     ) throws(StorageError) {
         var random = makeRandom(stream: UInt64(thread) + 1)
         var key = StorageKeys(keyBytes: plan.keyBytes)
@@ -110,12 +135,11 @@ struct StorageBench: Sendable {
         var batch = WriteBatch()
         let buffer = values.buffer
         let isSynced = plan.isSynced || verb == .fillsync
-        var clock = OperationClock(tally)
         // Exclude the set-up of the values from the measured time.
         tally.start = MonotonicClock.now()
-        clock.begin()
         try buffer.withRaw { (buffer) throws(StorageError) in
-            while done.map({ !$0.isSet }) ?? (tally.operations < plan.writes) {
+            try loop(until: readers == nil ? plan.writes : .max, &tally) { (tally) throws(StorageError) in
+                if readers?.isZero == true { return 0 }
                 batch.removeAll()
                 for offset in 0..<plan.batch {
                     let sequential = (tally.operations + offset) % plan.keys
@@ -124,10 +148,8 @@ struct StorageBench: Sendable {
                     try key.bytes.withRaw { (key) throws(StorageError) in try batch.put(key: key, value: value) }
                 }
                 try subject.write(batch, isSynced: isSynced)
-                clock.lap(operations: plan.batch, &tally)
-                tally.operations += plan.batch
                 tally.bytes += plan.batch * (plan.keyBytes + plan.valueBytes)
-                if tally.operations & Self.interruptionMask < plan.batch, Interruption.isRequested { return }
+                return plan.batch
             }
         }
     }
@@ -136,10 +158,8 @@ struct StorageBench: Sendable {
         var random = makeRandom(stream: UInt64(thread) + 0x1000)
         // One byte more, as in db_bench: no such key was ever written.
         var key = StorageKeys(keyBytes: plan.keyBytes + (verb == .readmissing ? 1 : 0))
-        var clock = OperationClock(tally)
         let tree = subject.tree
-        clock.begin()
-        while tally.operations < plan.reads {
+        try loop(until: plan.reads, &tally) { (tally) throws(StorageError) in
             key.set(random.below(plan.keys))
             // Like db_bench with its PinnableSlice, this makes no copy. It touches both ends of the value, as a real
             // reader would.
@@ -158,12 +178,9 @@ struct StorageBench: Sendable {
             }
             if isFound {
                 tally.found += 1
-                tally.bytes += key.bytes.count + valueBytes
-                try check(valueBytes)
+                try check(valueBytes, &tally)
             }
-            clock.lap(operations: 1, &tally)
-            tally.operations += 1
-            if tally.operations & Self.interruptionMask == 0, Interruption.isRequested { return }
+            return 1
         }
     }
 
@@ -173,37 +190,27 @@ struct StorageBench: Sendable {
     private func multiGet(_ thread: Int, _ tally: inout StorageTally) throws(StorageError) {
         var random = makeRandom(stream: UInt64(thread) + 0x1000)
         var key = StorageKeys(keyBytes: plan.keyBytes)
-        var clock = OperationClock(tally)
-        clock.begin()
-        while tally.operations < plan.reads {
+        try loop(until: plan.reads, &tally) { (tally) throws(StorageError) in
             let keys = (0..<Self.multiGetKeys).map { _ in
                 key.set(random.below(plan.keys))
                 return key.bytes
             }
-            for value in try tree.multiGet(keys) {
-                guard let value else { continue }
+            for case let value? in try tree.multiGet(keys) {
                 tally.found += 1
-                tally.bytes += plan.keyBytes + value.count
-                try check(value.count)
+                try check(value.count, &tally)
             }
-            clock.lap(operations: keys.count, &tally)
-            tally.operations += keys.count
-            if tally.operations & Self.interruptionMask < keys.count, Interruption.isRequested { return }
+            return keys.count
         }
     }
 
     private func readInOrder(_ tally: inout StorageTally) throws(StorageError) {
-        var clock = OperationClock(tally)
-        clock.begin()
         var entries = tree.makeIterator()
         try entries.seekToFirst()
-        while entries.isValid, tally.operations < plan.reads {
-            tally.bytes += entries.key.count + entries.value.count
-            try check(entries.value.count)
+        try loop(until: plan.reads, &tally) { (tally) throws(StorageError) in
+            guard entries.isValid else { return 0 }
+            try check(entries.value.count, &tally)
             try entries.next()
-            clock.lap(operations: 1, &tally)
-            tally.operations += 1
-            if tally.operations & Self.interruptionMask == 0, Interruption.isRequested { return }
+            return 1
         }
     }
 
@@ -211,9 +218,7 @@ struct StorageBench: Sendable {
     private func seek(_ thread: Int, _ tally: inout StorageTally) throws(StorageError) {
         var random = makeRandom(stream: UInt64(thread) + 0x2000)
         var key = StorageKeys(keyBytes: plan.keyBytes)
-        var clock = OperationClock(tally)
-        clock.begin()
-        while tally.operations < plan.reads {
+        try loop(until: plan.reads, &tally) { (tally) throws(StorageError) in
             let number = random.below(plan.keys)
             key.set(number)
             var entries = tree.makeIterator()
@@ -225,54 +230,16 @@ struct StorageBench: Sendable {
                 tally.bytes += entries.key.count + entries.value.count
                 try entries.next()
             }
-            clock.lap(operations: 1, &tally)
-            tally.operations += 1
-            if tally.operations & Self.interruptionMask == 0, Interruption.isRequested { return }
+            return 1
         }
     }
 
-    func check(_ valueBytes: Int) throws(StorageError) {
+    /// Counts the bytes of an entry that was read, and refuses a value of the wrong size.
+    func check(_ valueBytes: Int, _ tally: inout StorageTally) throws(StorageError) {
+        tally.bytes += plan.keyBytes + valueBytes
         guard valueBytes == plan.valueBytes else {
             throw .invalidBatch("a value of \(valueBytes) bytes came back where \(plan.valueBytes) were written")
         }
-    }
-}
-
-/// Sets a flag when the last of several threads is done.
-private final class StorageCountdown: Sendable {
-    private let remaining: Atomic<Int>
-    private let flag: StorageFlag
-
-    init(_ count: Int, then flag: StorageFlag) {
-        remaining = Atomic(count)
-        self.flag = flag
-    }
-
-    func finish() {
-        if remaining.subtract(1, ordering: .relaxed).newValue == 0 { flag.set() }
-    }
-}
-
-/// Times operations when the run asked for it; otherwise costs one branch.
-private struct OperationClock {
-    private let isTimed: Bool
-    private var last: UInt64 = 0
-
-    init(_ tally: StorageTally) {
-        isTimed = tally.latencies != nil
-    }
-
-    mutating func begin() {
-        if isTimed { last = MonotonicClock.now() }
-    }
-
-    /// Records the time since the last lap, divided equally among `operations`.
-    mutating func lap(operations: Int, _ tally: inout StorageTally) {
-        guard isTimed, operations > 0 else { return }
-        let now = MonotonicClock.now()
-        let each = (now - last) / UInt64(operations)
-        for _ in 0..<operations { tally.latencies?.record(each) }
-        last = now
     }
 }
 

@@ -1,8 +1,10 @@
 // The command line of `LoadGen storage`: db_bench's option names, with dashes or underscores, flags also as
 // `--sync=true`. Everything is checked here, before a file is touched.
 package import ArgumentParser
+import Base
 import CommandOptions
 import Foundation
+import Glibc
 package import IOBackend
 import LabKit
 package import LoadCore
@@ -190,20 +192,41 @@ package struct StorageCommand: ParsableCommand, DirectCommand {
         if useExistingDb, db == nil {
             throw LoadGenError.usage("--use-existing-db needs --db, the folder of the store")
         }
-        let plan = StoragePlan(
+        if disableWal, verbs.contains(.fillsync) {
+            throw .usage("fillsync needs the write-ahead log: leave --disable-wal out")
+        }
+        if engine != .lsm, let verb = verbs.first(where: \.needsOrder) {
+            throw .usage("\(verb.rawValue) needs the lsm engine, which keeps keys in order: leave --engine out")
+        }
+        return StoragePlan(
             verbs: verbs, keys: num, reads: reads ?? num, writes: writes ?? num, keyBytes: keySize,
-            valueBytes: valueSize, batch: batchSize, threads: threads, seekNexts: seekNexts, bloomBits: bloomBits,
-            blockBytes: blockSize, memtableBytes: writeBufferSize, memtables: maxWriteBufferNumber,
-            tableBytes: targetFileSizeBase, levelBaseBytes: maxBytesForLevelBase,
-            hasMemtableIndex: memtableHashIndex, cacheBytes: cacheSize, budgetBytes: memoryBudget, seconds: duration,
-            rate: rate, compression: compression, io: io,
-            allocator: allocator, engine: engine, seed: seed,
-            usesExisting: useExistingDb, isSynced: sync,
-            hasLog: !disableWal, isTimed: histogram)
-        try StorageSubject.check(plan)
-        return plan
+            valueBytes: valueSize, batch: batchSize, threads: threads, seekNexts: seekNexts, store: try storeOptions(),
+            budgetBytes: memoryBudget, seconds: duration, rate: rate, io: io, allocator: allocator, engine: engine,
+            seed: seed, usesExisting: useExistingDb, isSynced: sync, hasLog: !disableWal, isTimed: histogram)
     }
 
+    private func storeOptions() throws(LoadGenError) -> StoreOptions {
+        guard let compression = BlockCompression(name: compression) else {
+            let names = BlockCompression.allCases.map(\.name).joined(separator: ", ")
+            throw .usage("'\(self.compression)' is not a value of --compression; use one of \(names)")
+        }
+        var options = StoreOptions()
+        options.lsm.memtableBytes = writeBufferSize
+        options.lsm.sealedMemtablesMax = maxWriteBufferNumber - 1
+        options.lsm.tableBytes = UInt64(targetFileSizeBase)
+        options.lsm.levelBaseBytes = UInt64(maxBytesForLevelBase)
+        options.lsm.memtableHashIndex = memtableHashIndex
+        // The engine has one budget; db_bench counts memtables and cache apart.
+        if let memoryBudget { options.lsm.memoryBudgetBytes = memoryBudget }
+        if let cacheSize { options.lsm.memoryBudgetBytes = maxWriteBufferNumber * writeBufferSize + cacheSize }
+        options.lsm.blockBytes = blockSize
+        options.lsm.bloomBitsPerKey = bloomBits
+        options.lsm.compression = compression
+        options.lsm.allocator = allocator
+        options.lsm.seed = SeededRandom.mix(seed ^ UInt64(getpid()))
+        (options.hashLog.allocator, options.hashLog.seed) = (allocator, options.lsm.seed)
+        return options
+    }
 }
 
 /// What a run of `LoadGen storage` does. All bounds were checked.
@@ -221,22 +244,13 @@ package struct StoragePlan: Sendable {
     var batch: Int
     var threads: Int
     var seekNexts: Int
-    var bloomBits: Int
-    var blockBytes: Int
-    var memtableBytes: Int
-    var memtables: Int
-    var tableBytes: Int
-    var levelBaseBytes: Int
-    var hasMemtableIndex: Bool
-    /// The size of the block cache; nil means the engine's default.
-    var cacheBytes: Int?
-    /// The engine's memory budget; nil means its default, or the memtables plus `cacheBytes`.
+    var store: StoreOptions
+    /// The value of `--memory-budget`.
     var budgetBytes: Int?
     /// The duration of `mixed`; nil runs `writes` operations instead.
     package var seconds: Double?
     /// Operations per second of mixed; nil: no limit.
     package var rate: Double?
-    var compression: String
     package var io: IOBackendKind
     package var allocator: AllocatorKind
     package var engine: StorageEngineKind

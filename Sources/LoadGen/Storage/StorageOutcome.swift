@@ -38,11 +38,7 @@ struct StorageOutcome: Sendable {
         if bytes > 0 {
             text += " \(Self.padded(NumberText.fixed(Double(bytes) / Self.mebibyte / seconds, 1), 6)) MB/s"
         }
-        switch verb {
-        case .readrandom, .multireadrandom, .readmissing, .seekrandom, .readwhilewriting:
-            text += " (\(found) of \(operations) found)"
-        default: break
-        }
+        if ["get", "seek"].contains(verb.operation) { text += " (\(found) of \(operations) found)" }
         return text
     }
 
@@ -51,7 +47,7 @@ struct StorageOutcome: Sendable {
         var text = "  "
         if let writtenBytes {
             text += "wrote \(NumberText.grouped(writtenBytes)) B"
-            if verb.writes, verb != .readwhilewriting, bytes > 0 {
+            if verb.operation == "put" || verb == .mixed, bytes > 0 {
                 text += " (\(NumberText.fixed(Double(writtenBytes) / Double(bytes), 2)) for each byte put)"
             }
         } else {

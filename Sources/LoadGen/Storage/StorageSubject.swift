@@ -3,7 +3,6 @@
 import Base
 import FileIO
 import Foundation
-import Glibc
 import IOBackend
 import LabKit
 import LoadCore
@@ -46,21 +45,6 @@ final class StorageSubject: Sendable {
 
     func countVerb() { verbCount.add(1, ordering: .relaxed) }
 
-    /// Throws `usage` if the engine can't do what the plan asks.
-    static func check(_ plan: StoragePlan) throws(LoadGenError) {
-        if !plan.hasLog, plan.verbs.contains(.fillsync) {
-            throw LoadGenError.usage("fillsync needs the write-ahead log: leave --disable-wal out")
-        }
-        if plan.engine != .lsm, let verb = plan.verbs.first(where: \.needsOrder) {
-            throw LoadGenError.usage(
-                "\(verb.rawValue) needs the lsm engine, which keeps keys in order: leave --engine out")
-        }
-        guard BlockCompression(name: plan.compression) != nil else {
-            let names = BlockCompression.allCases.map(\.name).joined(separator: ", ")
-            throw LoadGenError.usage("'\(plan.compression)' is not a value of --compression; use one of \(names)")
-        }
-    }
-
     /// Opens the store in `folder`, made by an earlier call, or a new one.
     init(_ plan: StoragePlan, _ backend: IOBackend, folder: String, isFresh: Bool) throws(LoadGenError) {
         try Self.prepare(folder, isFresh: isFresh)
@@ -71,30 +55,12 @@ final class StorageSubject: Sendable {
                 "the store in \(folder) was written \(plan.hasLog ? "without" : "with") a write-ahead log: "
                     + "\(plan.hasLog ? "give" : "leave out") --disable-wal")
         }
-        var options = LSMOptions()
-        options.memtableBytes = plan.memtableBytes
-        options.sealedMemtablesMax = plan.memtables - 1
-        options.tableBytes = UInt64(plan.tableBytes)
-        options.levelBaseBytes = UInt64(plan.levelBaseBytes)
-        options.memtableHashIndex = plan.hasMemtableIndex
-        // The engine has one budget; db_bench counts memtables and cache apart.
-        if let budget = plan.budgetBytes { options.memoryBudgetBytes = budget }
-        if let cache = plan.cacheBytes { options.memoryBudgetBytes = plan.memtables * plan.memtableBytes + cache }
-        options.allocator = plan.allocator
-        options.blockBytes = plan.blockBytes
-        options.bloomBitsPerKey = plan.bloomBits
-        options.compression = BlockCompression(name: plan.compression) ?? .none
-        options.seed = SeededRandom.mix(plan.seed ^ UInt64(getpid()))
-        var both = StoreOptions()
-        both.lsm = options
-        both.hashLog.allocator = plan.allocator
-        both.hashLog.seed = options.seed
         do throws(StorageError) {
             let path = folder + "/" + Self.name(hasLog: plan.hasLog)
             if plan.hasLog {
                 var settings = StandaloneOptions()
                 settings.engine = plan.engine
-                settings.store = both
+                settings.store = plan.store
                 let opened = try StandaloneStore.open(
                     directory: path, fileSystem: backend.fileSystem, options: settings)
                 standalone = opened
@@ -102,7 +68,7 @@ final class StorageSubject: Sendable {
             } else {
                 standalone = nil
                 store = try openStore(
-                    kind: plan.engine, directory: path, fileSystem: backend.fileSystem, options: both)
+                    kind: plan.engine, directory: path, fileSystem: backend.fileSystem, options: plan.store)
             }
             tree = store as? LSMStore
         } catch {

@@ -13,27 +13,10 @@ package enum StorageVerb: String, CaseIterable, ExpressibleByArgument, Sendable 
     case dropcache
 
     /// Begins with an empty store unless --use-existing-db was given.
-    var startsFresh: Bool {
-        switch self {
-        case .fillseq, .fillrandom, .fillsync: true
-        default: false
-        }
-    }
-
-    var writes: Bool {
-        switch self {
-        case .fillseq, .fillrandom, .overwrite, .fillsync, .readwhilewriting, .mixed: true
-        default: false
-        }
-    }
+    var startsFresh: Bool { [.fillseq, .fillrandom, .fillsync].contains(self) }
 
     /// Whether the verb needs `LSMStore`: its iterator, its `multiGet` or its compaction.
-    var needsOrder: Bool {
-        switch self {
-        case .readseq, .seekrandom, .multireadrandom, .compact: true
-        default: false
-        }
-    }
+    var needsOrder: Bool { [.readseq, .seekrandom, .multireadrandom, .compact].contains(self) }
 
     /// The name of one operation of the verb, for labels.
     var operation: String {
@@ -48,12 +31,7 @@ package enum StorageVerb: String, CaseIterable, ExpressibleByArgument, Sendable 
     }
 
     /// Runs once and by itself, whatever --threads and --num say.
-    var isSingle: Bool {
-        switch self {
-        case .compact, .flush, .waitforcompaction, .dropcache: true
-        default: false
-        }
-    }
+    var isSingle: Bool { [.compact, .flush, .waitforcompaction, .dropcache].contains(self) }
 
     package init?(argument: String) { self.init(typed: argument) }
 }

@@ -3,6 +3,7 @@
 import ArgumentParser
 import Foundation
 import LabKit
+import Storage
 import SuiteTraits
 import Testing
 
@@ -132,7 +133,7 @@ private func parse(_ text: String) -> RESPParse {
                 try LoadGenCommand.parseSubcommand(StorageCommand.normalise(line)) as? StorageCommand)
             let plan = try command.plan()
             if group.isLarge {
-                let budget = plan.memtables * plan.memtableBytes + (plan.cacheBytes ?? 0)
+                let budget = plan.store.lsm.memoryBudgetBytes
                 #expect(budget == size.budgetBytes && plan.writes == 10 * budget / (plan.keyBytes + plan.valueBytes))
             } else {
                 #expect(plan.writes == (group.isSynced ? 10 : 1000 * group.times), "\(group.name)")

@@ -41,7 +41,6 @@ struct DiskBench {
     private struct Tally {
         var operations = 0
         var seconds = 0.0
-        var latencies = LatencyHistogram()
 
         var rate: Double { Double(operations) / max(seconds, 1e-9) }
     }
@@ -57,11 +56,8 @@ struct DiskBench {
             byteCount: command.blockSize * Self.batch(command.depth), alignment: FileCaching.alignmentBytes)
         defer { memory.deallocate() }
         memory.initializeMemory(as: UInt8.self, repeating: 0x5a)
-        switch command.pattern {
-        case .randread: return try readAtRandom(files[0], memory)
-        case .append where files.count == 1: return try append(files[0], UnsafeRawBufferPointer(memory))
-        case .append: return try append(files, UnsafeRawBufferPointer(memory))
-        }
+        guard command.pattern == .append else { return try readAtRandom(files[0], memory) }
+        return try append(files, UnsafeRawBufferPointer(rebasing: memory[..<command.blockSize]))
     }
 
     /// Requests per batch: a multiple of the queue depth, so that the device stays busy.
@@ -81,88 +77,57 @@ struct DiskBench {
         PageCache.evict(file: path, syncing: false)
     }
 
+    /// Repeats `step` until the time is over. Each step makes `operations`, and returns whether another can follow.
+    private func loop(operations: Int, _ step: () throws(FileIOError) -> Bool) throws(FileIOError) -> Tally {
+        var (tally, goesOn) = (Tally(), true)
+        let (begun, seconds) = (MonotonicClock.now(), command.seconds)
+        while goesOn, tally.seconds < seconds {
+            goesOn = try step()
+            tally.operations += operations
+            tally.seconds = MonotonicClock.seconds(from: begun, to: MonotonicClock.now())
+        }
+        return tally
+    }
+
     private func readAtRandom(
         _ file: any File, _ memory: UnsafeMutableRawBufferPointer
     ) throws(FileIOError) -> Tally {
         var random = SeededRandom(seed: command.seed, stream: 1)
-        var tally = Tally()
-        let blocks = command.fileSize / command.blockSize
+        let (size, blocks) = (command.blockSize, command.fileSize / command.blockSize)
         let batchSize = Self.batch(command.depth)
-        let begun = MonotonicClock.now()
-        var last = begun
-        let end = begun + UInt64(command.seconds * 1e9)
-        while last < end {
-            if batchSize == 1 {
-                let position = UInt64(random.below(blocks) * command.blockSize)
-                try check(try file.read(into: memory, at: position), file)
-            } else {
-                var batch: [FileOperation] = []
-                batch.reserveCapacity(batchSize)
-                for slot in 0..<batchSize {
-                    let start = slot * command.blockSize
-                    let buffer = UnsafeMutableRawBufferPointer(rebasing: memory[start..<start + command.blockSize])
-                    let position = UInt64(random.below(blocks) * command.blockSize)
-                    batch.append(FileOperation(file, .read(into: buffer, at: position)))
-                }
-                backend.perform(&batch)
-                for operation in batch { try check(try operation.get(), file) }
+        return try loop(operations: batchSize) { () throws(FileIOError) in
+            guard batchSize > 1 else {
+                try check(try file.read(into: memory, at: UInt64(random.below(blocks) * size)), file)
+                return true
             }
-            let now = MonotonicClock.now()
-            tally.operations += batchSize
-            tally.latencies.record(now - last)
-            last = now
+            var batch = (0..<batchSize).map { slot in
+                let buffer = UnsafeMutableRawBufferPointer(rebasing: memory[slot * size..<(slot + 1) * size])
+                return FileOperation(file, .read(into: buffer, at: UInt64(random.below(blocks) * size)))
+            }
+            backend.perform(&batch)
+            for operation in batch { try check(try operation.get(), file) }
+            return true
         }
-        tally.seconds = MonotonicClock.seconds(from: begun, to: last)
-        return tally
     }
 
-    private func append(_ file: any File, _ memory: UnsafeRawBufferPointer) throws(FileIOError) -> Tally {
-        var tally = Tally()
-        let block = UnsafeRawBufferPointer(rebasing: memory[..<command.blockSize])
-        let begun = MonotonicClock.now()
-        var last = begun
-        let end = begun + UInt64(command.seconds * 1e9)
-        var position = 0
-        while last < end {
-            if command.dsync {
-                try file.write([block], at: UInt64(position), durability: .power)
-            } else {
-                try file.write([block], at: UInt64(position), durability: .process)
-                try file.sync()
-            }
-            position += command.blockSize
-            let now = MonotonicClock.now()
-            tally.operations += 1
-            tally.latencies.record(now - last)
-            last = now
-            // Stop at the end of the prepared range: later appends would measure a growing file.
-            if command.file != .growing, position + command.blockSize > command.fileSize { break }
-        }
-        tally.seconds = MonotonicClock.seconds(from: begun, to: last)
-        return tally
-    }
-
-    /// Appends one durable block to each log in one batch, like a node with new entries in all partitions.
-    private func append(_ files: [any File], _ memory: UnsafeRawBufferPointer) throws(FileIOError) -> Tally {
-        var tally = Tally()
-        let block = UnsafeRawBufferPointer(rebasing: memory[..<command.blockSize])
-        let begun = MonotonicClock.now()
-        var last = begun
-        let end = begun + UInt64(command.seconds * 1e9)
+    /// Appends one durable block to each log. Several logs get theirs in one batch, like a node with new entries in
+    /// all partitions.
+    private func append(_ files: [any File], _ block: UnsafeRawBufferPointer) throws(FileIOError) -> Tally {
+        let durability: WriteDurability = command.dsync ? .power : .process
+        // Stop at the end of the prepared range: later appends would measure a growing file.
+        let end = command.file == .growing ? UInt64.max : UInt64(fileBytes)
         var position: UInt64 = 0
-        while last < end {
-            let durability: WriteDurability = command.dsync ? .power : .process
-            try perform(files.map { FileOperation($0, .write([block], at: position, durability: durability)) })
-            if !command.dsync { try perform(files.map { FileOperation($0, .sync) }) }
-            position += UInt64(command.blockSize)
-            let now = MonotonicClock.now()
-            tally.operations += files.count
-            tally.latencies.record(now - last)
-            last = now
-            if command.file != .growing, position + UInt64(command.blockSize) > UInt64(fileBytes) { break }
+        return try loop(operations: files.count) { () throws(FileIOError) in
+            if files.count == 1 {
+                try files[0].write([block], at: position, durability: durability)
+                if durability == .process { try files[0].sync() }
+            } else {
+                try perform(files.map { FileOperation($0, .write([block], at: position, durability: durability)) })
+                if durability == .process { try perform(files.map { FileOperation($0, .sync) }) }
+            }
+            position += UInt64(block.count)
+            return position + UInt64(block.count) <= end
         }
-        tally.seconds = MonotonicClock.seconds(from: begun, to: last)
-        return tally
     }
 
     private func perform(_ operations: [FileOperation]) throws(FileIOError) {

@@ -91,13 +91,8 @@ package struct DiskCommand: ParsableCommand, DirectCommand {
     @Option(help: .hidden)
     var sample: String?
 
-    /// For a comparison: checks the command line, and measures nothing.
-    @Flag(help: .hidden)
-    var checkOnly: Bool = false
-
     package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         try check()
-        if checkOnly { return .success }
         try ReleaseBuild.enter(arguments: arguments, isDebugAllowed: false)
         let (line, result) = try DiskBench.run(self)
         StandardOutput.write(line + "\n")
