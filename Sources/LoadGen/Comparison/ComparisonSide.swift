@@ -42,7 +42,7 @@ package struct ComparisonSide: Hashable, Sendable {
 
     /// The options that give this side its values, or the standard ones.
     func values(of compared: [ComparedOption]) -> [RunOption] {
-        compared.map { .compared($0, changed[$0] ?? $0.standard) }
+        compared.map { .typed($0.rawValue, value: changed[$0] ?? $0.standard) }
     }
 
     /// - Throws: `failed` if the values that a run `used` differ from this side's values.
@@ -105,8 +105,8 @@ package enum ComparisonKind: String, CaseIterable, Codable, Sendable {
         case .keys: return [ComparisonSide(name: "", executable: executable)]
         case .records:
             return [
-                ComparisonSide(name: "gRPC", executable: executable, options: [.wire(.grpc)]),
-                ComparisonSide(name: "Kafka", executable: executable, options: [.wire(.kafka)]),
+                ComparisonSide(name: "gRPC", executable: executable, options: ["--protocol=grpc"]),
+                ComparisonSide(name: "Kafka", executable: executable, options: ["--protocol=kafka"]),
             ]
         case .run, .programs, .commits, .runs, .peers, .kafka: return []
         }

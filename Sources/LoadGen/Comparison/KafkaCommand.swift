@@ -47,7 +47,8 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
         _ = try options.choose(among: ["kafka"], name: \.self)
         let baseline = try baseline()
         let loadgen = try ComparisonStage.loadgen(options, arguments: arguments)
-        let sides = [baseline, ("Strata Kafka", [.wire(.kafka), .nodes(nodes)])].map { name, options in
+        let own: (name: String, options: [RunOption]) = ("Strata Kafka", ["--protocol=kafka", "--nodes=\(nodes)"])
+        let sides = [baseline, own].map { name, options in
             ComparisonSide(name: name, executable: loadgen, options: options)
         }
         let result = try ComparisonStage.measure(
@@ -60,7 +61,7 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
         size.serverSeconds = seconds ?? size.serverSeconds
         let sampler = Sampler(sides: sides, size: size)
         let inFlight = min(Self.batchesPerPartition * partitions, SuitePlan.clientsMax)
-        let load: [RunOption] = [.partitions(partitions), .batch(1000), .clients(inFlight)]
+        let load: [RunOption] = ["--partitions=\(partitions)", "--batch=1000", "--clients=\(inFlight)"]
         var rows = [ComparedRow("batch latency, mean", of: .meanLatency)]
         if brokers == nil { rows.append(ComparedRow("servers' memory", of: .anonymousMemory)) }
         return [
@@ -81,14 +82,15 @@ package struct KafkaCommand: ParsableCommand, DirectCommand {
     }
 
     func baseline() throws(LoadGenError) -> (name: String, options: [RunOption]) {
-        guard let brokers else { return ("Strata gRPC", [.wire(.grpc), .nodes(nodes)]) }
+        guard let brokers else { return ("Strata gRPC", ["--protocol=grpc", "--nodes=\(nodes)"]) }
         let addresses = try TypedValue.list(brokers).map(SocketAddress.init(parsing:))
         guard !addresses.isEmpty else { throw .usage("--brokers needs at least one address") }
         if let text = setting.first(where: { $0.split(separator: "=", maxSplits: 1).count != 2 }) {
             throw .usage("--setting '\(text)' is not name=value")
         }
         let access = try RunWords(access.arguments).options
-        return ("your brokers", [.brokers(addresses)] + setting.map(RunOption.topicSetting) + access)
+        let endpoints = addresses.map { "kafka://\($0)" }.joined(separator: ",")
+        return ("your brokers", ["--endpoints=\(endpoints)"] + setting.map { "--topic-setting=\($0)" } + access)
     }
 
     private var notes: [String] {

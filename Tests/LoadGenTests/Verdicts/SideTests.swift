@@ -144,7 +144,7 @@ private func report() -> RunReport {
         let commands = try CompareCommand.parse(["keys"]).measurements().flatMap(\.commands)
         let words = ["--ttl=86400", "--server-options=--history on", "--keys=300000", "--keys=3000000"]
         #expect(commands.flatMap(\.side.options).map(\.word) == words)
-        #expect([RunOption.duration(1), .typed("duration", value: "2m")].value(of: "duration") == "2m")
+        #expect((["--duration=1", "--duration=2m"] as [RunOption]).value(of: "duration") == "2m")
     }
 
     @Test func unequalSidesAreNamed() throws {

@@ -18,14 +18,14 @@ struct DiskPair: Sendable {
         [false, true].flatMap { isDirect in
             let cache = isDirect ? "direct" : "buffered"
             let fio = ["--rw=randread", "--norandommap", "--fadvise_hint=0", "--direct=\(isDirect ? 1 : 0)"]
-            let strata: [RunOption] = isDirect ? [.direct] : []
+            let strata: [RunOption] = isDirect ? ["--direct"] : []
             return [
                 DiskPair(
                     name: "\(cache) random read QD1, posix", fio: fio + ["--ioengine=psync"],
-                    pattern: .randread, strata: strata + [.compared(.io, "posix")]),
+                    pattern: .randread, strata: strata + ["--io=posix"]),
                 DiskPair(
                     name: "\(cache) random read QD32, uring", fio: fio + ["--ioengine=io_uring", "--iodepth=32"],
-                    pattern: .randread, strata: strata + [.compared(.io, "uring"), .depth(32)]),
+                    pattern: .randread, strata: strata + ["--io=uring", "--depth=32"]),
             ]
         }
     }
@@ -35,15 +35,15 @@ struct DiskPair: Sendable {
             (.growing, "--fallocate=none"), (.preallocated, "--fallocate=posix"), (.recycled, "--overwrite=1"),
         ]
         let engines: [([RunOption], String, String)] = [
-            ([.compared(.io, "posix")], "posix", "psync"),
-            ([.compared(.io, "uring"), .ringAlone], "uring", "io_uring"),
+            (["--io=posix"], "posix", "psync"),
+            (["--io=uring", "--ring-alone"], "uring", "io_uring"),
         ]
         let buffered = states.flatMap { state, layout in
             engines.map { io, name, engine in
                 DiskPair(
                     name: "buffered append + fdatasync, \(state), \(name)",
                     fio: ["--rw=write", "--fdatasync=1", "--ioengine=\(engine)", layout],
-                    pattern: .append, strata: [.file(state)] + io)
+                    pattern: .append, strata: ["--file=\(state)"] + io)
             }
         }
         return buffered
@@ -51,7 +51,7 @@ struct DiskPair: Sendable {
                 DiskPair(
                     name: "direct append, durable writes, recycled, \(name)",
                     fio: ["--rw=write", "--sync=dsync", "--direct=1", "--overwrite=1", "--ioengine=\(engine)"],
-                    pattern: .append, strata: [.file(.recycled), .direct, .dsync] + io)
+                    pattern: .append, strata: ["--file=recycled", "--direct", "--dsync"] + io)
             }
     }
 

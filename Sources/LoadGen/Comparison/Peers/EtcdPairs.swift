@@ -59,26 +59,10 @@ struct EtcdPair: Sendable {
         let rows: [Row] = rows.map { ("\(name): \($0.name)", $0.quantity) }
         return Measurement(name: name, sides: ["etcd", "Strata"], rows: rows) {
             (side: Int, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] in
-            side == 0
-                ? try measureEtcd(program, folder: folder, seed: seed)
-                : try measureStrata(server, folder: folder, seed: seed)
+            try OperationPair.withServers(
+                side == 0 ? .peer(program) : .strata(server), .etcd, at: .leader, folder: folder, seed: seed
+            ) { leader, processes throws(LoadGenError) in try measure(at: leader, processes: processes, seed: seed) }
         }
-    }
-
-    private func measureEtcd(_ program: String, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] {
-        let servers: PeerServers = try .etcd(program, nodes: 3, flags: Self.etcdFlags, folder: folder, seed: seed)
-        defer { servers.close() }
-        return try measure(at: servers.address, processes: servers.processIDs, seed: seed)
-    }
-
-    private func measureStrata(_ server: String, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] {
-        let cluster = try EmbeddedCluster(
-            EmbeddedCluster.Options(folder: folder + "/strata", seed: seed, serverArguments: ["--history", "on"]),
-            serverExecutable: server)
-        defer { cluster.close(keepLogs: false) }
-        try cluster.startAll()
-        let leader = cluster.nodes[try cluster.waitForLeader()].grpc
-        return try measure(at: leader, processes: cluster.processes.map(\.pid), seed: seed)
     }
 
     /// - Returns: a figure for each of `rows`.

@@ -51,34 +51,40 @@ struct OperationPair: Sendable {
         let peer = interface == .resp ? program.hasSuffix("valkey-server") ? "Valkey" : "Redis" : "etcd"
         return Measurement(name: name, sides: [peer, "Strata"], rows: rows) {
             (side: Int, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] in
-            side == 0
-                ? try measurePeer(program, folder: folder, seed: seed)
-                : try measureStrata(server, folder: folder, seed: seed)
+            try Self.withServers(
+                side == 0 ? .peer(program) : .strata(server), interface, at: place, folder: folder, seed: seed
+            ) { address, processes throws(LoadGenError) in
+                try measure(interface.load(onPeer: side == 0), at: address, processes, seed: seed)
+            }
         }
     }
 
-    private func measurePeer(_ program: String, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] {
-        let servers: PeerServers =
-            interface == .resp
-            ? try .redis(program, folder: folder, seed: seed)
-            : try .etcd(program, nodes: place.nodes, flags: EtcdPair.etcdFlags, folder: folder, seed: seed)
-        defer { servers.close() }
-        let follower = place == .follower ? servers.clients.first { $0 != servers.address } : nil
-        return try measure(
-            interface.load(onPeer: true), at: follower ?? servers.address, servers.processIDs, seed: seed)
-    }
-
-    private func measureStrata(_ server: String, folder: String, seed: UInt64) throws(LoadGenError) -> [Double] {
-        let arguments = (interface == .etcd ? ["--history", "on"] : []) + (place == .tables ? Self.tablesMemory : [])
-        let cluster = try EmbeddedCluster(
-            EmbeddedCluster.Options(
-                nodes: place.nodes, folder: folder + "/strata", seed: seed, serverArguments: arguments),
-            serverExecutable: server)
-        defer { cluster.close(keepLogs: false) }
-        try cluster.startAll()
-        let node = cluster.nodes[(try cluster.waitForLeader() + (place == .follower ? 1 : 0)) % place.nodes]
-        let address = interface == .resp ? node.resp : interface == .http ? node.http : node.grpc
-        return try measure(interface.load(onPeer: false), at: address, cluster.processes.map(\.pid), seed: seed)
+    /// Starts one side's servers, and gives `body` the address at `place` and the ids of all their processes.
+    static func withServers(
+        _ side: PeerRuns.Servers, _ interface: KeyInterface, at place: Place, folder: String, seed: UInt64,
+        _ body: (SocketAddress, [pid_t]) throws(LoadGenError) -> [Double]
+    ) throws(LoadGenError) -> [Double] {
+        switch side {
+        case .peer(let program):
+            let servers: PeerServers =
+                interface == .resp
+                ? try .redis(program, folder: folder, seed: seed)
+                : try .etcd(program, nodes: place.nodes, flags: EtcdPair.etcdFlags, folder: folder, seed: seed)
+            defer { servers.close() }
+            let follower = place == .follower ? servers.clients.first { $0 != servers.address } : nil
+            return try body(follower ?? servers.address, servers.processIDs)
+        case .strata(let server):
+            let arguments = (interface == .etcd ? ["--history", "on"] : []) + (place == .tables ? tablesMemory : [])
+            let cluster = try EmbeddedCluster(
+                EmbeddedCluster.Options(
+                    nodes: place.nodes, folder: folder + "/strata", seed: seed, serverArguments: arguments),
+                serverExecutable: server)
+            defer { cluster.close(keepLogs: false) }
+            try cluster.startAll()
+            let node = cluster.nodes[(try cluster.waitForLeader() + (place == .follower ? 1 : 0)) % place.nodes]
+            let address = interface == .resp ? node.resp : interface == .http ? node.http : node.grpc
+            return try body(address, cluster.processes.map(\.pid))
+        }
     }
 
     /// - Returns: for each operation, its rate, and the microseconds for one of the servers and of the generator.

@@ -87,34 +87,37 @@ struct PeerRuns: Sendable {
     func command(_ pair: ServerPair, _ place: Int, on servers: [RunOption]) -> SampleCommand {
         let (workload, load): (Workload, [RunOption]) =
             switch pair.work {
-            case .log: (.append, [.recordBytes(Self.recordBytes), .connections(place == 0 ? Self.clients : 1)])
+            case .log:
+                (.append, ["--record-size=\(Self.recordBytes)", "--connections=\(place == 0 ? Self.clients : 1)"])
             case .keyValue where place == 0:
-                (.keyWrite, [.valueBytes(Self.valueBytes), .keys(keys ?? Self.writtenKeys)])
-            case .keyValue: (.keyRead, [.valueBytes(Self.valueBytes), .keys(keys ?? Self.readKeys)])
+                (.keyWrite, ["--value-size=\(Self.valueBytes)", "--keys=\(keys ?? Self.writtenKeys)"])
+            case .keyValue: (.keyRead, ["--value-size=\(Self.valueBytes)", "--keys=\(keys ?? Self.readKeys)"])
             }
         return SampleCommand(
             side: ComparisonSide(name: pair.title, executable: loadgen), subject: .run(workload),
-            options: [.clients(Self.clients), .warmup(warmupSeconds), .duration(windowSeconds), .debugOk] + load
+            options: [
+                "--clients=\(Self.clients)", "--warmup=\(warmupSeconds)", "--duration=\(windowSeconds)", "--debug-ok",
+            ] + load
                 + servers)
     }
 
     static func options(ofStrata pair: ServerPair, server: String) -> [RunOption] {
-        let servers: [RunOption] = [.nodes(pair.nodes), .typed("server", value: server)]
+        let servers: [RunOption] = ["--nodes=\(pair.nodes)", "--server=\(server)"]
         guard case .keyValue(let wire) = pair.work else { return servers }
         // LoadGen always reads keys back from servers behind `--endpoints`, such as the peer. Do the same for Strata.
-        return servers + [.wire(wire == .resp ? .resp : wire == .http ? .http : .grpc), .readBack]
+        return servers + ["--protocol=\(wire.rawValue.lowercased())", "--read-back"]
     }
 
     static func options(ofPeer pair: ServerPair, at leader: SocketAddress, processes: [pid_t]) -> [RunOption] {
-        let system: ForeignSystem = pair.peer == .redis ? .redis : pair.peer == .etcd ? .etcd : .nats
+        let scheme = pair.peer == .redis ? "redis" : pair.peer == .etcd ? "etcd" : "nats"
         let servers: [RunOption] = [
-            .typed("endpoints", value: "\(system.rawValue)://\(leader)"),
+            "--endpoints=\(scheme)://\(leader)",
             .typed("server-processes", value: processes.map { String($0) }.joined(separator: ",")),
         ]
         guard case .keyValue(let wire) = pair.work else {
             // The peer is this comparison's own, so only the window bounds its writes.
-            return servers + [.typed("stream", value: PeerServers.stream), .typed("write-limit", value: "1048576")]
+            return servers + ["--stream=\(PeerServers.stream)", "--write-limit=1048576"]
         }
-        return servers + [.wire(wire == .resp ? .resp : wire == .http ? .http : .etcd)]
+        return servers + ["--protocol=\(wire == .grpc ? "etcd" : wire.rawValue.lowercased())"]
     }
 }

@@ -4,7 +4,6 @@ package import ArgumentParser
 import CommandOptions
 import Foundation
 import LabKit
-import LabScenarios
 package import LoadCore
 import StorageLab
 import UserInput
@@ -68,33 +67,6 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
     var timeout: Int?
 
     package init() {}
-
-    package func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        try PeersStage.run(self, arguments: arguments)
-    }
-
-    /// The duration and size of each measurement.
-    var size: MeasurementSize {
-        var size = options.size
-        size.serverSeconds = seconds ?? size.serverSeconds
-        size.diskSeconds = seconds ?? size.diskSeconds
-        return size
-    }
-
-    /// The length of each of a key-value measurement's two windows: writes and reads.
-    var keyValueSeconds: Double { seconds ?? (options.quick ? 1 : 2) }
-
-    /// The length of each window over etcd's API.
-    var etcdSeconds: Double { seconds ?? (options.quick ? 0.5 : 2) }
-
-    /// The length of each window in the table of operations.
-    var operationSeconds: Double { seconds ?? (options.quick ? 0.2 : 0.5) }
-
-    var storageSize: StorageGroup.Size {
-        StorageGroup.Size(
-            keys: num ?? (options.quick ? 250_000 : 1_000_000), syncedWrites: syncWrites, cacheBytes: cacheSize,
-            budgetBytes: memoryBudget ?? (options.quick ? 16 << 20 : 64 << 20), secondsMax: timeout.map { Double($0) })
-    }
 
     /// Validates the options.
     package func check() throws(LoadGenError) {

@@ -5,7 +5,7 @@ import LabScenarios
 
 extension Sampler {
     /// Enough operations in flight that the store, and not the sockets, takes most of one node's time.
-    private static let pipelined: [RunOption] = [.nodes(1), .clients(1024), .connections(4)]
+    private static let pipelined: [RunOption] = ["--nodes=1", "--clients=1024", "--connections=4"]
 
     var backendLoads: [Measurement] {
         [
@@ -17,17 +17,21 @@ extension Sampler {
                 .keyWrite, for: "durable writes of keys", stage: "log",
                 "Keys have one log, and a single write and its sync are the same system calls under both backends."),
             advised(
-                .keyRead, Self.pipelined + [.keys(100_000), .valueBytes(1024), .coldPageCache], name: "cold reads",
+                .keyRead, Self.pipelined + ["--keys=100000", "--value-size=1024", "--page-cache=cold"],
+                name: "cold reads",
                 for: "pipelined reads that miss every cache",
                 "io_uring hands many waiting reads to the disk at once. With posix, a thread waits for each read."),
             advised(
                 .backlog,
-                [.nodes(1), .partitions(64), .recordBytes(1024), .wire(.kafka), .connections(1), .coldPageCache],
+                [
+                    "--nodes=1", "--partitions=64", "--record-size=1024", "--protocol=kafka", "--connections=1",
+                    "--page-cache=cold",
+                ],
                 name: "catch-up", for: "a consumer that catches up from the disk",
                 "Both backends read ahead, past the page cache. io_uring reads the partitions of a Fetch at once."),
             // A node needs some seconds to make its journal. Until then, each log syncs its own file.
             advised(
-                .produce, [.partitions(64), .clients(256), .warmup(4)], name: "many partitions",
+                .produce, ["--partitions=64", "--clients=256", "--warmup=4"], name: "many partitions",
                 for: "writes to many partitions", stage: "log", countsCosts: false,
                 "Small appends to many logs share one write of the journal under both backends. io_uring serves "
                     + "the logs that sync their own files, as all logs do in the first seconds of such a load."),
@@ -35,7 +39,7 @@ extension Sampler {
     }
 
     var allocatorLoads: [Measurement] {
-        let window = RunOption.duration(4 * size.serverSeconds)
+        let window: RunOption = "--duration=\(4 * size.serverSeconds)"
         let tails: KeyValuePairs<String, RunFigure> = [
             "p99.9": .p999, "peak memory": .peakMemory, "memory without file pages": .anonymousMemory,
         ]
@@ -50,11 +54,11 @@ extension Sampler {
                 adding: ["p99.9": .p999, "resident memory": .residentMemory],
                 "The allocator serves only the store, so it can't shorten the time in sockets, syncs and replication."),
             advised(
-                .keyWrite, Self.pipelined + [.keys(2_000_000), .valueBytes(32), smallStore, window],
+                .keyWrite, Self.pipelined + ["--keys=2000000", "--value-size=32", smallStore, window],
                 name: "small entries", for: "heavy writes of 32-byte values", stage: "apply", adding: tails,
                 "Without an arena, each entry is allocated when it is applied, and freed separately after its flush."),
             advised(
-                .keyWrite, Self.pipelined + [.valueSizes(32...4096), window], name: "large entries",
+                .keyWrite, Self.pipelined + ["--value-size=32..4096", window], name: "large entries",
                 for: "heavy writes of values from 32 bytes to 4 KiB", stage: "apply", adding: tails,
                 "An entry is one allocation whatever its size, while the work of copying and writing it grows."),
         ]

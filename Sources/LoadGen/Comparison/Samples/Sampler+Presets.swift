@@ -17,8 +17,8 @@ extension Sampler {
         case .matrix: skipList + workloads(ofWrites: allocation) + disks + stores() + servers()
         case .commits, .aa: skipList + workloads() + disks + stores() + servers()
         case .engines: workloads() + stores(isOrdered: false) + servers()
-        case .transports: workloads() + servers([.headlineOnly])
-        case .security: workloads() + [suite("server,", Self.headline, [.headlineOnly])]
+        case .transports: workloads() + servers(["--headline-only"])
+        case .security: workloads() + [suite("server,", Self.headline, ["--headline-only"])]
         case .keys: keyFeatures
         case .records: recordLoads
         case .run, .programs, .runs, .peers, .kafka: []
@@ -55,38 +55,40 @@ extension Sampler {
             return Sampler(
                 sides: variants.map { ComparisonSide(name: $0, executable: loadgen, options: $1) }, size: size)
         }
-        let node: [RunOption] = [.nodes(1), .valueBytes(100)]
+        let node: [RunOption] = ["--nodes=1", "--value-size=100"]
         return [
-            between(["SET": [], "SET with EX": [.expirySeconds(86_400)]])
-                .workload(.run(.keyWrite), node + [.keys(100_000)], name: "expiry"),
+            between(["SET": [], "SET with EX": ["--ttl=86400"]])
+                .workload(.run(.keyWrite), node + ["--keys=100000"], name: "expiry"),
             between(["SET": [], "SET with history": [.serverFlags(["--history", "on"])]])
-                .workload(.run(.keyWrite), node + [.keys(100_000)], name: "history"),
+                .workload(.run(.keyWrite), node + ["--keys=100000"], name: "history"),
             // Both stores are larger than a memtable.
-            between(["300,000 keys": [.keys(300_000)], "3,000,000 keys": [.keys(3_000_000)]])
-                .workload(.run(.keysE), node + [.onlyScans, .scanLength(100), .uniformKeys], name: "pages"),
+            between(["300,000 keys": ["--keys=300000"], "3,000,000 keys": ["--keys=3000000"]])
+                .workload(
+                    .run(.keysE), node + ["--mix=scan=100", "--scan-length=100", "--distribution=uniform"],
+                    name: "pages"),
         ]
     }
 
     private var disks: [Measurement] {
         [
-            disk("append, write + fdatasync", .append, [.file(.recycled)]),
-            disk("append, durable write", .append, [.file(.recycled), .dsync]),
-            disk("append, durable write, direct", .append, [.file(.recycled), .dsync, .direct]),
+            disk("append, write + fdatasync", .append, ["--file=recycled"]),
+            disk("append, durable write", .append, ["--file=recycled", "--dsync"]),
+            disk("append, durable write, direct", .append, ["--file=recycled", "--dsync", "--direct"]),
             // Single writes normally bypass the ring. These rows show their cost through the ring.
-            disk("append, durable write through the ring", .append, [.file(.recycled), .dsync, .ringAlone]),
-            disk("append, write + fdatasync through the ring", .append, [.file(.recycled), .ringAlone]),
+            disk("append, durable write through the ring", .append, ["--file=recycled", "--dsync", "--ring-alone"]),
+            disk("append, write + fdatasync through the ring", .append, ["--file=recycled", "--ring-alone"]),
             disk("random read QD1, buffered, cold at the start", .randread),
-            disk("cold random read QD1, direct", .randread, [.direct]),
-            disk("random read QD32, buffered, cold at the start", .randread, [.depth(32)]),
-            disk("cold random read QD32, direct", .randread, [.depth(32), .direct]),
-            disk("append to 6 logs in a turn, durable writes", .append, [.file(.recycled), .dsync, .logs(6)]),
-            disk("append to 64 logs in a turn, durable writes", .append, [.file(.recycled), .dsync, .logs(64)]),
+            disk("cold random read QD1, direct", .randread, ["--direct"]),
+            disk("random read QD32, buffered, cold at the start", .randread, ["--depth=32"]),
+            disk("cold random read QD32, direct", .randread, ["--depth=32", "--direct"]),
+            disk("append to 6 logs in a turn, durable writes", .append, ["--file=recycled", "--dsync", "--logs=6"]),
+            disk("append to 64 logs in a turn, durable writes", .append, ["--file=recycled", "--dsync", "--logs=64"]),
         ]
     }
 
     /// - Parameter isOrdered: whether every engine keeps keys in order and compacts.
     private func stores(isOrdered: Bool = true) -> [Measurement] {
-        let small: [RunOption] = [.noLog, .memtableBytes(8 << 20), .cacheBytes(8 << 20)]
+        let small: [RunOption] = ["--disable-wal", "--write-buffer-size=8MiB", "--cache-size=8MiB"]
         let filled: [StorageVerb] = [.fillrandom, .flush, .waitforcompaction]
         let warm = storage(
             "store", filled + [.readrandom] + (isOrdered ? [.multireadrandom, .overwrite, .flush, .compact] : []),
@@ -95,15 +97,15 @@ extension Sampler {
         let cold = storage(
             "cold store",
             filled + [.overwrite, .flush, .waitforcompaction, .dropcache, .multireadrandom, .dropcache, .compact],
-            counted: [.multireadrandom, .compact], keys: 400_000, small + [.valueBytes(1000), .reads(6400)])
-        let log = storage("log", [.fillsync], counted: [.fillsync], keys: 4000, [.threads(4)])
+            counted: [.multireadrandom, .compact], keys: 400_000, small + ["--value-size=1000", "--reads=6400"])
+        let log = storage("log", [.fillsync], counted: [.fillsync], keys: 4000, ["--threads=4"])
         return isOrdered ? [warm, cold, log] : [warm, log]
     }
 
     private func servers(_ options: [RunOption] = []) -> [Measurement] {
         [
-            suite("server, 6 partitions,", Self.headline.filter { $0 != .failover }, [.partitions(6)] + options),
-            suite("server, 64 partitions,", [.run(.ingest)], [.partitions(64)] + options),
+            suite("server, 6 partitions,", Self.headline.filter { $0 != .failover }, ["--partitions=6"] + options),
+            suite("server, 64 partitions,", [.run(.ingest)], ["--partitions=64"] + options),
         ]
     }
 }

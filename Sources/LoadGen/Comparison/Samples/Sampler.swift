@@ -19,7 +19,7 @@ struct MeasurementSize: Hashable, Sendable {
     var keyShare = 1.0
     var isQuick = false
 
-    var diskOptions: [RunOption] { [.seconds(diskSeconds), .fileBytes(fileBytes)] }
+    var diskOptions: [RunOption] { ["--seconds=\(diskSeconds)", "--file-size=\(fileBytes)"] }
 
     static let full = MeasurementSize()
     static let quick = MeasurementSize(
@@ -46,11 +46,11 @@ struct Sampler {
         assert(subject.isWorkload, "only run and failover write a sample")
         let name = name ?? subject.name
         var figures: [(suffix: String, RunFigure)] = [("", .rate), (" p99", .p99), (" server CPU", .processor)]
-        var lengths: [RunOption] = [.duration(size.serverSeconds), .warmup(size.warmupSeconds)]
+        var lengths: [RunOption] = ["--duration=\(size.serverSeconds)", "--warmup=\(size.warmupSeconds)"]
         var compared = ComparedOption.allCases
         if isPaced { figures.swapAt(0, 1) }
         switch subject {
-        case .failover: (figures, lengths) = ([("", .gap)], [.trials(size.trials)])
+        case .failover: (figures, lengths) = ([("", .gap)], ["--trials=\(size.trials)"])
         case .run(.replay): lengths = []
         case .run(.transact): figures += [(" p50", .p50), (" generator CPU", .generatorProcessor)]
         case .run(.skiplist):
@@ -58,7 +58,7 @@ struct Sampler {
                 (" put", .memtablePuts), (" get", .memtableGets), (" time to free", .memtableFree),
                 (" resident memory", .memtableMemory),
             ]
-            (lengths, compared) = ([.duration(size.skipListSeconds)], [.allocator])
+            (lengths, compared) = (["--duration=\(size.skipListSeconds)"], [.allocator])
         default: break
         }
         let usual = figures.enumerated().map { place, figure in
@@ -69,7 +69,7 @@ struct Sampler {
         let recovery = rates.contains(where: RateProfile.isMeant) ? ComparedRow(name + " recovery", of: .recovery) : nil
         let rows = usual + [recovery].compactMap(\.self) + more
         // A debug build must not rebuild itself here. Its check release_build voids the comparison.
-        let flags: [RunOption] = size.isQuick ? [.debugOk, .quick] : [.debugOk]
+        let flags: [RunOption] = size.isQuick ? ["--debug-ok", "--quick"] : ["--debug-ok"]
         // Only reading back shows that transactions were atomic.
         let readsBack = readsBack || subject == .run(.transact)
         let commands = sides.map { side in
@@ -156,7 +156,7 @@ struct Sampler {
     ) -> Measurement {
         let (counted, compared) = (verbs.filter(counted.contains), [ComparedOption.io, .allocator, .engine])
         let rows = ComparedRow.marked(counted.map { ("\(name) \($0)", .rate) } + [("\(name) peak memory", .memory)])
-        let options = options + [.storeKeys(Int(Double(keys) * size.keyShare))]
+        let options = options + ["--num=\(Int(Double(keys) * size.keyShare))"]
         let commands = commands(.storage(verbs), options, setting: compared)
         return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
             try commands[side].run(folder: folder, seed: seed)
@@ -169,9 +169,9 @@ struct Sampler {
     /// Measures scenarios of `LoadGen suite quick`, which ends by reading its data back after kill -9.
     func suite(_ name: String, _ scenarios: [Subject], _ options: [RunOption] = []) -> Measurement {
         let rows = ComparedRow.marked(scenarios.map { ("\(name) \($0.name)", $0 == .failover ? .latency : .rate) })
-        let faults: RunOption = scenarios.contains(.failover) ? .trials(1) : .noFailover
+        let faults: RunOption = scenarios.contains(.failover) ? "--trials=1" : "--no-failover"
         let commands = commands(
-            .quickSuite, [faults, .duration(size.serverSeconds)] + options, setting: ComparedOption.allCases)
+            .quickSuite, [faults, "--duration=\(size.serverSeconds)"] + options, setting: ComparedOption.allCases)
         return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
             try commands[side].run(folder: folder, seed: seed)
             let report = try StoredRun.read(StoredRun.only(in: folder))
