@@ -26,68 +26,32 @@ struct AdvisedLoad: Codable, Hashable, Sendable {
 
 /// What a comparison found for one load.
 struct LoadAdvice {
-    let load: AdvisedLoad
-    /// The comparison, reduced to this load's rows. It has at least one row.
-    let part: ComparisonReport
-    /// Nil if no difference matters.
-    let choice: ComparisonChoice?
-
     /// The name suffix of the row that holds the mean latency of a write.
     static let wholeWrite: String = "mean latency"
 
-    fileprivate init(load: AdvisedLoad, part: ComparisonReport) {
-        (self.load, self.part, choice) = (load, part, ComparisonChoice(among: part.pairs))
-    }
+    let load: AdvisedLoad
+    let conclusion: ComparisonConclusion
 
-    /// The advice as a paragraph: the choice, each difference that matters, each side's primary row, and the reasons.
+    /// The advice as a paragraph: the choice, each side's primary row, and the reasons.
     var text: String {
-        var sentences = choice?.sentences(for: load.purpose, within: load.name, reason: reason) ?? [Self.tie([load])]
-        sentences += choice?.remarks(within: load.name) ?? []
-        let further = causes.filter { $0 != reason }
-        if let side = choice?.pair.side, !further.isEmpty {
-            sentences.append("With \(side), \(further.joined(separator: ", and ")).")
+        let choice = conclusion.advice ?? [Self.tie([load])] + conclusion.small(in: conclusion.pairs.flatMap(\.rows))
+        let intervals = conclusion.rows.filter(\.leads).map { row in
+            let range = row.intervalEnds.map { "may be from \($0.low) to \($0.high)" }
+            let speed = row.differs ? "is \(row.findingText)" : range ?? "needs more blocks for a verdict"
+            return "Against \(row.baselineSide), \(row.otherSide) \(speed)."
         }
-        for pair in part.pairs {
-            if pair.side != choice?.pair.side {
-                sentences += pair.findings(within: load.name)
-                sentences += [ComparisonChoice.smallDifference(in: pair.rows, within: load.name)].compactMap(\.self)
-            }
-            sentences += [interval(of: pair)].compactMap(\.self)
-        }
-        return (sentences + [stage, load.mechanism].compactMap(\.self)).joined(separator: " ")
+        return (choice + intervals + [stage, load.mechanism].compactMap(\.self)).joined(separator: " ")
     }
 
     fileprivate static func tie(_ loads: [AdvisedLoad]) -> String {
         "No clear choice was found \(ComparisonText.listed(loads.map { "for " + $0.purpose }))."
     }
 
-    private var causes: [String] { choice.map { ComparisonCause(of: $0.lead, among: part.rows).clauses } ?? [] }
-
-    /// Why the chosen side wins: a known mechanism for this load, or else the first cause that the counters show.
-    fileprivate var reason: String? {
-        guard let choice, choice.lead.verdict == .better else { return causes.first }
-        switch (part.kind, choice.side, load.name) {
-        case (.allocators, "arena", "skiplist"):
-            return "it allocates and frees a memtable's memory all at once, not entry by entry"
-        default: return causes.first
-        }
-    }
-
-    /// A sentence with the pair's primary row and its interval, for any verdict.
-    private func interval(of pair: SidePair) -> String? {
-        guard let main = pair.rows.first(where: \.leads) else { return nil }
-        let speed =
-            main.differs
-            ? "is \(main.findingText)"
-            : main.intervalEnds.map { "may be from \($0.low) to \($0.high)" } ?? "needs more blocks for a verdict"
-        return "Against \(pair.baseline), \(pair.side) \(speed)."
-    }
-
     /// The medians of the one stage that the option changes, beside the whole time of a write.
     private var stage: String? {
-        let stages = part.rows.filter(\.isStage)
+        let stages = conclusion.rows.filter(\.isStage)
         guard let first = stages.first, let place = first.detail?.cause,
-            let whole = part.rows.first(where: { $0.row == "\(load.name) \(Self.wholeWrite)" })
+            let whole = conclusion.rows.first(where: { $0.row == "\(load.name) \(Self.wholeWrite)" })
         else { return nil }
         let others = stages.map { "\(NumberText.threeDigits($0.other)) ms with \($0.otherSide)" }
         return "With \(first.baselineSide), a write spends \(NumberText.threeDigits(first.baseline)) of its "
@@ -101,9 +65,11 @@ extension ComparisonReport {
     var loadAdvice: [LoadAdvice] {
         guard isValid, failures.isEmpty else { return [] }
         return (loads ?? []).compactMap { load in
-            var part = self
-            part.rows = rows.filter(load.counts)
-            return part.rows.contains { $0.verdict != .none } ? LoadAdvice(load: load, part: part) : nil
+            var part = ComparisonConclusion(rows.filter(load.counts), subject: load.name, purpose: load.purpose)
+            if load.name == "skiplist", part.choice?.preferred == "arena" {
+                part.knownReason = "it allocates and frees a memtable's memory all at once, not entry by entry"
+            }
+            return part.rows.contains { $0.verdict != .none } ? LoadAdvice(load: load, conclusion: part) : nil
         }
     }
 
@@ -111,24 +77,22 @@ extension ComparisonReport {
     var choicesByLoad: [String]? {
         let advice = loadAdvice
         guard !advice.isEmpty else { return nil }
-        let chosen = advice.compactMap { each in each.choice.map { (advice: each, choice: $0) } }
-            .sorted { ComparisonRow.byWeight($0.choice.lead, $1.choice.lead) }
-        var (sentences, reasons): ([String], Set<String?>) = ([], [])
-        for (each, choice) in chosen {
-            let reason = reasons.insert(each.reason).inserted ? each.reason : nil
-            sentences += choice.sentences(for: each.load.purpose, within: each.load.name, reason: reason)
+        let chosen = advice.map(\.conclusion).compactMap { part in part.choice.map { (part: part, pair: $0) } }
+            .sorted { ComparisonRow.byWeight($0.pair.mattering[0], $1.pair.mattering[0]) }
+        var given: Set<String?> = []
+        var sentences = chosen.flatMap { part, pair in
+            let reason = part.reasons(of: pair).first
+            return part.statement(pair, isAdvice: true, reason: given.insert(reason).inserted ? reason : nil)
         }
-        let ties = advice.filter { $0.choice == nil }.map(\.load)
+        let ties = advice.filter { $0.conclusion.choice == nil }.map(\.load)
         if !ties.isEmpty { sentences.append(LoadAdvice.tie(ties)) }
-        let winners = Self.distinct(chosen.map(\.choice.side))
+        let winners = Self.distinct(chosen.map(\.pair.preferred))
         if advice.count > 1, winners.count == 1, winners[0] != baselineName,
             !sideRows.contains(where: { $0.otherSide == winners[0] && $0.verdict == .worse })
         {
             sentences.append("If in doubt, use \(winners[0]): it was not clearly worse under any load.")
         }
-        var rest = self
-        rest.rows = rows.filter { $0.load == nil }
-        return rest.sideRows.contains(where: \.matters)
-            ? sentences + ["Other rows differ too."] + rest.findings : sentences
+        let rest = ComparisonConclusion(rows.filter { $0.load == nil })
+        return rest.differences.isEmpty ? sentences : sentences + ["Other rows differ too."] + rest.findings
     }
 }

@@ -31,10 +31,11 @@ struct ComparisonOverview {
         let advice = result.loadAdvice
         let brackets = "Brackets hold the likely range. “Not clear” means that there may be no difference."
         guard advice.isEmpty else {
-            let sides = ComparisonReport.distinct(advice.flatMap { $0.part.pairs.map(\.side) })
+            let sides = ComparisonReport.distinct(advice.flatMap { $0.conclusion.pairs.map(\.side) })
             head = ["load", "use"] + sides.map { "\($0) against \(result.baselineName)" }
             rows = advice.map { each in
-                [each.load.purpose, each.choice?.side ?? "any"] + sides.map { Self.summary(of: $0, in: each) }
+                [each.load.purpose, each.conclusion.choice?.preferred ?? "any"]
+                    + sides.map { Self.summary(of: $0, in: each) }
             }
             caption = "Each cell first compares the operations per second. " + brackets
             return
@@ -65,7 +66,7 @@ struct ComparisonOverview {
 
     /// The primary row, then each other difference that matters.
     private static func summary(of side: String, in advice: LoadAdvice) -> String {
-        guard let pair = advice.part.pairs.first(where: { $0.side == side }) else { return "–" }
+        guard let pair = advice.conclusion.pairs.first(where: { $0.side == side }) else { return "–" }
         let others = pair.mattering.filter { !$0.leads }.map {
             "\($0.topic(within: advice.load.name)): \($0.difference($0.word, hasInterval: false))"
         }

@@ -8,6 +8,9 @@ extension ComparisonRow {
     /// Whether the difference is proven, and large enough for advice.
     var matters: Bool { differs && abs((quantity.isLessBetter ? 1 / ratio : ratio) - 1) >= effectMin }
 
+    /// False for the generator's processor time, and for details that only explain.
+    var judgesSides: Bool { detail == nil && !row.hasSuffix("generator CPU") }
+
     /// The words after the side's name: `is 2.3 times as fast as posix`, `needs 18 % less peak memory`.
     /// - Parameter subject: the measurement that the sentence has named already, if any.
     func claim(within subject: String?, namesBaseline: Bool = true) -> String {

@@ -89,11 +89,10 @@ extension Curve.Point {
 }
 
 extension ComparisonReport {
-    /// The sentences of a curve's conclusion; nil for another comparison. One that is not valid says so first.
-    var curveAnswer: [String]? {
-        guard let curve else { return nil }
+    /// The findings of the curve, and what weakens them.
+    func findings(of curve: Curve) -> [String] {
         let missing = curve.option.values.filter { value in !curve.points.contains { $0.value == value } }
-        var sentences = [isValid ? nil : validity, inequality].compactMap(\.self)
+        var sentences: [String] = []
         let durabilities = (sides ?? []).compactMap { $0.settings["durability"] }
         if let changing = durabilities.first(where: { $0.contains(Side.settingSeparator) }) {
             sentences.append("The durability changes along the curve (\(changing)).")
