@@ -125,9 +125,9 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
         #expect(measurements[0].rows.isEmpty == (preset == "backends"))
         let details = ["kv_write p99.9", "kv_write resident memory", "skiplist time to free"]
         #expect(Set(measurements.flatMap(\.rows).map(\.name)).isSuperset(of: details) == (preset == "allocators"))
-        #expect(try command(preset, "--quick", "--rows", "server").measurements().count == 2)
+        #expect(try command(preset, "--quick", "--rows", "server").measurements().count == 1)
         let headline = try command(preset, "--rows", "kv_write;ingest;failover").measurements()
         #expect(headline.map(\.name).sorted() == ["failover", "ingest", "kv_write"])
-        #expect(try command(preset).measurements().contains { $0.name == "server, 6 partitions," })
+        #expect(try command(preset).measurements().contains { $0.name == "server, 64 partitions" })
     }
 }

@@ -23,9 +23,6 @@ final class LocalMachine: ComparisonMachine {
     private let claim: DataClaim
     private let begun: UInt64 = MonotonicClock.now()
     private var noise: NoiseLog = NoiseLog()
-    private var times: ProcessorTimes = .now()
-    /// The greatest share of a block's processor time that the hypervisor gave to others.
-    private(set) var steal: Double = 0
 
     /// - Parameter data: holds one folder for each running comparison.
     init(data: String) throws(LoadGenError) {
@@ -58,31 +55,9 @@ final class LocalMachine: ComparisonMachine {
     func noiseChecks(after measurement: Measurement) -> [Check] {
         noise.mark(measurement.name, processes: [])
         let checks = noise.checks(knowsServers: measurement.knowsServers)
-        guard !checks.isEmpty else { return [] }
-        let now = ProcessorTimes.now()
-        steal = max(steal, now.steal(since: times))
-        (noise, times) = (NoiseLog(), now)
+        if !checks.isEmpty { noise = NoiseLog() }
         return checks
     }
 
     func say(_ line: @autoclosure () -> String) { StandardError.write(line() + "\n") }
-}
-
-/// Processor time of the whole machine since its start, in clock ticks.
-struct ProcessorTimes {
-    var all: UInt64
-    /// The time that the hypervisor gave to other virtual machines.
-    var stolen: UInt64
-
-    /// Reads /proc/stat; returns zeros if the file is missing.
-    static func now() -> ProcessorTimes {
-        let text = SystemFiles.text("/proc/stat")
-        let times = text.prefix { $0 != "\n" }.split(separator: " ").dropFirst().prefix(8).map { UInt64($0) ?? 0 }
-        return ProcessorTimes(all: times.reduce(0, &+), stolen: times.count == 8 ? times[7] : 0)
-    }
-
-    func steal(since before: ProcessorTimes) -> Double {
-        guard all > before.all, stolen >= before.stolen else { return 0 }
-        return Double(stolen - before.stolen) / Double(all - before.all)
-    }
 }

@@ -51,8 +51,6 @@ package struct ComparisonReport: Codable, Sendable {
     /// The least confidence of an interval.
     var confidence = 0.95
     var leastEffect = PairedComparison.leastEffect
-    /// The greatest part of a block's processor time that the hypervisor gave to others.
-    var steal = 0.0
     var notes: [String] = []
     var failures: [String] = []
     package var rows: [ComparisonRow] = []

@@ -40,7 +40,6 @@ extension ComparisonStage {
         let machine = try LocalMachine(data: URL(fileURLWithPath: options.folder).path)
         defer { machine.close() }
         ComparisonRun(measurements, length: length, seed: result.seed, machine: machine).measure(into: &result)
-        result.steal = machine.steal
         // With another build or program, this process only waits; but it drives some peers itself.
         let onlyWaits = kind == .commits || kind == .programs || options.loadgen != nil
         if RunEnvironment.isDebugBuild, kind == .peers || !onlyWaits {

@@ -39,8 +39,7 @@ enum ComparisonText {
         guard result.isInterleaved else { return text }
         let fewest = result.rows.filter(\.leads).map(\.samples.side.count).min() ?? result.blocks
         text += "; \(fewest < result.blocks ? "\(fewest) to " : "")\(NumberText.counted(result.blocks, "block")) "
-        text += "in \(NumberText.fixed(result.seconds, 0)) s, seed \(result.seed); steal at most "
-        return text + percent(result.steal)
+        return text + "in \(NumberText.fixed(result.seconds, 0)) s, seed \(result.seed)"
     }
 
     /// The command line, quoted for a shell.

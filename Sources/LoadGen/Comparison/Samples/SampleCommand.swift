@@ -12,7 +12,7 @@ struct SampleCommand {
         case run(Workload)
         /// `run` with a name that this build does not know. The side's LoadGen may know it.
         case runUnknown(String)
-        case failover, quickSuite
+        case failover
         case storage([StorageVerb])
         case disk(DiskPattern)
 
@@ -21,7 +21,6 @@ struct SampleCommand {
             case .run(let workload): ["run", workload.row]
             case .runUnknown(let name): ["run", name]
             case .failover: ["failover"]
-            case .quickSuite: ["suite", "quick"]
             case .storage(let verbs): ["storage"] + verbs.map(\.rawValue)
             case .disk(let pattern): ["disk", pattern.rawValue]
             }
@@ -53,7 +52,6 @@ struct SampleCommand {
             switch subject {
             case .disk: ["--folder=\(folder)"]
             case .storage: ["--db=\(folder)/store", "--results=\(folder)"]
-            case .quickSuite: ["--results=\(folder)"]
             case .run, .runUnknown, .failover: [readsBack ? "--results=\(folder)" : "--sample=\(folder)/run.json"]
             }
         return arguments + ["--seed=\(seed)"] + places

@@ -12,13 +12,12 @@ extension Sampler {
         ]
         let noSkipList = [Measurement.untouched("skiplist", reason: "--io has no effect: the skip list is in memory")]
         return switch kind {
-        case .backends: noSkipList + withWorkloads(backendLoads) + disks + stores() + servers()
-        case .allocators: withWorkloads(allocatorLoads) + stores() + servers()
-        case .matrix: skipList + workloads(ofWrites: allocation) + disks + stores() + servers()
-        case .commits, .aa: skipList + workloads() + disks + stores() + servers()
-        case .engines: workloads() + stores(isOrdered: false) + servers()
-        case .transports: workloads() + servers(["--headline-only"])
-        case .security: workloads() + [suite("server,", Self.headline, ["--headline-only"])]
+        case .backends: noSkipList + withWorkloads(backendLoads) + disks + stores() + wideIngest
+        case .allocators: withWorkloads(allocatorLoads) + stores() + wideIngest
+        case .matrix: skipList + workloads(ofWrites: allocation) + disks + stores() + wideIngest
+        case .commits, .aa: skipList + workloads() + disks + stores() + wideIngest
+        case .engines: workloads() + stores(isOrdered: false) + wideIngest
+        case .transports, .security: workloads() + wideIngest
         case .keys: keyFeatures
         case .records: recordLoads
         case .run, .programs, .runs, .peers, .kafka: []
@@ -102,10 +101,8 @@ extension Sampler {
         return isOrdered ? [warm, cold, log] : [warm, log]
     }
 
-    private func servers(_ options: [RunOption] = []) -> [Measurement] {
-        [
-            suite("server, 6 partitions,", Self.headline.filter { $0 != .failover }, ["--partitions=6"] + options),
-            suite("server, 64 partitions,", [.run(.ingest)], ["--partitions=64"] + options),
-        ]
+    /// The one measurement of a preset that restarts its servers and reads every record back.
+    private var wideIngest: [Measurement] {
+        [workload(.run(.ingest), ["--partitions=64"], name: "server, 64 partitions", readsBack: true)]
     }
 }

@@ -166,27 +166,6 @@ struct Sampler {
         }
     }
 
-    /// Measures scenarios of `LoadGen suite quick`, which ends by reading its data back after kill -9.
-    func suite(_ name: String, _ scenarios: [Subject], _ options: [RunOption] = []) -> Measurement {
-        let rows = ComparedRow.marked(scenarios.map { ("\(name) \($0.name)", $0 == .failover ? .latency : .rate) })
-        let faults: RunOption = scenarios.contains(.failover) ? "--trials=1" : "--no-failover"
-        let commands = commands(
-            .quickSuite, [faults, "--duration=\(size.serverSeconds)"] + options, setting: ComparedOption.allCases)
-        return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
-            try commands[side].run(folder: folder, seed: seed)
-            let report = try StoredRun.read(StoredRun.only(in: folder))
-            try sides[side].require(ComparedOption.allCases) { $0.value(in: report.identity) }
-            let gap = report.failover?.trials.first { !$0.censored }.map { $0.gapSeconds * 1000 }
-            let figures = scenarios.map { wanted in
-                wanted == .failover ? gap : report.scenarios.first { $0.scenario == wanted.name }?.operationsPerSecond
-            }
-            var outcome = try SideOutcome(all: figures, of: rows)
-            (outcome.checks, outcome.unchecked) = (report.checks, report.unchecked)
-            outcome.settings = ComparisonReport.Side.settings(of: report, options: sides[side].options)
-            return outcome
-        }
-    }
-
     private func commands(_ subject: Subject, _ options: [RunOption], setting: [ComparedOption]) -> [SampleCommand] {
         sides.map { SampleCommand(side: $0, subject: subject, options: options + $0.values(of: setting)) }
     }
