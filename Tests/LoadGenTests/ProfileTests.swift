@@ -57,7 +57,7 @@ import Testing
         }
         let result = SimulatedMachine().compare([work], .blocks(3))
         #expect(result.profileDifferences?.map(\.cells[0]) == ["+4.00 µs", "-1.00 µs"])
-        #expect(ComparisonText.markdown(result).contains("- +4.00 µs in \\<busy> (0.00 → 4.00 on B)\n"))
+        #expect(ComparisonPage(result).markdown.contains("| +4.00 µs | \\<busy> | 0.00 → 4.00 on B |\n"))
         #expect(ComparisonPage.render(result).contains("&lt;busy&gt;"))
     }
 }

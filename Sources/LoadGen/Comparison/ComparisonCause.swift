@@ -100,9 +100,11 @@ extension ComparisonRow {
     /// Linux counts these only for the whole machine, so their rows include the work of other programs.
     static let machineCounters: [String] = ["disk flushes", "network bytes"]
 
-    /// The finding, with a warning if the row's counter covers the whole machine.
-    var shownFinding: String {
-        let isMachines = detail != nil && Self.machineCounters.contains { row.hasSuffix(" " + $0) }
-        return findingText + (isMachines ? "; of the whole machine" : "")
-    }
+    /// Follows the finding of a row whose counter covers the whole machine; empty for any other.
+    var scope: String { isDetail(among: Self.machineCounters) ? "; of the whole machine" : "" }
+
+    /// Whether only the table of all rows has it.
+    var isMinor: Bool { isDetail(among: Self.machineCounters + ["page faults", "context switches"]) }
+
+    private func isDetail(among names: [String]) -> Bool { detail != nil && names.contains { row.hasSuffix(" " + $0) } }
 }

@@ -59,5 +59,5 @@ final class LocalMachine: ComparisonMachine {
         return checks
     }
 
-    func say(_ line: @autoclosure () -> String) { StandardError.write(line() + "\n") }
+    func say(_ line: @autoclosure () -> String) { StandardError.write(TerminalLines.paragraph(line())) }
 }

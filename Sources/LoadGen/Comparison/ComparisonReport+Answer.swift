@@ -9,13 +9,16 @@ extension ComparisonReport {
     var baselineName: String { baselineNames.count == 1 ? baselineNames[0] : kind == .peers ? "peer" : "baseline" }
     /// The name of the side that is compared with the baseline, or a word for it if there are several.
     var otherName: String { otherNames.count == 1 ? otherNames[0] : kind == .peers ? "Strata" : "other side" }
-    /// Whether all rows compare the same two sides.
-    var isOnePair: Bool { baselineNames.count == 1 && otherNames.count == 1 }
 
-    /// `uring against posix`; the kind if nothing was measured.
-    var sidesText: String {
-        guard !rows.isEmpty else { return kind.rawValue }
-        return "\(otherNames.joined(separator: ", ")) against \(baselineNames.joined(separator: ", "))"
+    /// `ycsb-a: uring against posix`. Sides whose names would fill a line are only counted.
+    var title: String {
+        func listed(_ names: [String]) -> String {
+            let text = names.joined(separator: ", ")
+            return names.count > 1 && text.count > 40 ? "\(names.count) sides" : text
+        }
+        let name = workloadName ?? kind.rawValue
+        let pairing = "\(name): \(listed(otherNames)) against \(listed(baselineNames))"
+        return curve?.title ?? (rows.isEmpty ? "Compared: \(name)" : pairing)
     }
 
     /// The one workload of `compare run`, which begins the names of its rows.

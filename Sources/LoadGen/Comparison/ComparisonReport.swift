@@ -181,10 +181,10 @@ package struct ComparisonReport: Codable, Sendable {
             kind == .peers
             ? ["peers.json", "peers.md", "peers.prom", "peers.html"]
             : ["result.json", "report.md", "metrics.prom", "index.html"]
-        let texts = [
-            try encoded(), ComparisonText.markdown(self), ComparisonText.prometheus(self), ComparisonPage.render(self),
-        ]
-        let gate = RegressionGate(self).map { [("gate.md", $0.markdown), ("junit.xml", $0.junit)] } ?? []
-        return zip(names + gate.map(\.0), texts + gate.map(\.1)).map { ($0, $1) }
+        let texts = [try encoded(), ComparisonPage(self).markdown, prometheus, ComparisonPage.render(self)]
+        var files: [(name: String, text: String)] = zip(names, texts).map { ($0, $1) }
+        if let chart { files.append(("chart.svg", chart.file)) }
+        if let gate = RegressionGate(self) { files += [("gate.md", gate.markdown), ("junit.xml", gate.junit)] }
+        return files
     }
 }

@@ -100,6 +100,12 @@ extension ComparisonRow {
         return intervalEnds.map { "\(word) (\($0.low) … \($0.high))" } ?? word
     }
 
+    /// The finding. Without a verdict, it also gives the ratio, and its interval if there is one.
+    var shownFinding: String {
+        let range = low == nil ? "" : ", " + ComparisonText.interval(self)
+        return findingText + (verdict == .none ? " (ratio \(NumberText.fixed(ratio, 3))\(range))" : "")
+    }
+
     /// `8 % slower` and `12 % faster`; nil without an interval that says something.
     var intervalEnds: (low: String, high: String)? {
         guard let low, let high, high / low <= Self.spanMax else { return nil }

@@ -87,7 +87,8 @@ final class ComparisonRun {
                     result.state = .aborted
                 } else {
                     tallies[index].failure = error.description
-                    machine.say("\(tallies[index].measurement.name): \(error); left out from now on")
+                    // The report gives the reason, so it is said here only if the user has to wait for that.
+                    if next != nil { machine.say("\(tallies[index].measurement.name): \(error); left out from now on") }
                 }
             }
         }
@@ -213,7 +214,10 @@ final class ComparisonRun {
             case .budget(let seconds, _):
                 "[\(elapsed) s of \(NumberText.fixed(seconds, 0)) s] block \(tally.figures.count)"
             }
-        return "\(place), \(rows.joined(separator: " · "))" + (tally.progress == .narrow ? " (precise enough)" : "")
+        let end = tally.progress == .narrow ? " (precise enough)" : ""
+        return ComparisonText.shortened(
+            "\(place), \(rows.joined(separator: " · "))", to: TerminalLines.columns - end.count)
+            + end
     }
 
     /// The order of the sides in a block: random, then its reverse, then random again.

@@ -56,9 +56,9 @@ package struct ComparisonSide: Hashable, Sendable {
 extension ComparisonSide {
     static let label: String = "name="
 
-    /// Parses the values of `--side`. A side without a label is named by its options.
+    /// Parses the values of `--side`.
     static func parse(_ texts: [String], executable: String) throws(LoadGenError) -> [ComparisonSide] {
-        var sides: [ComparisonSide] = []
+        var sides: [(label: String?, words: [String], options: [RunOption])] = []
         for text in texts {
             let words = try ShellWords.split(text, of: "--side")
             let sorted = try RunWords(words)
@@ -68,12 +68,28 @@ extension ComparisonSide {
                     "--side \(TypedValue.quoted(shown)): \(TypedValue.quoted(stray)) is not an option; write options "
                         + "such as '--io uring', and name=WORD for a label")
             }
-            let typed = words.isEmpty ? "defaults" : Secrets.hidden(in: words).joined(separator: " ")
-            var name = sorted.operands.last.map { String($0.dropFirst(label.count)) } ?? typed
-            while sides.contains(where: { $0.name == name }) { name += " again" }
-            sides.append(ComparisonSide(name: name, executable: executable, options: sorted.options))
+            sides.append((sorted.operands.last, words.filter { !sorted.operands.contains($0) }, sorted.options))
         }
-        return sides
+        return zip(names(of: sides.map { ($0.label, $0.words) }), sides).map {
+            ComparisonSide(name: $0, executable: executable, options: $1.options)
+        }
+    }
+
+    /// Distinct names. A side without a label is named by the options that not every side has. Of several options such
+    /// as `--io uring --allocator arena`, the values are enough.
+    static func names(of sides: [(label: String?, words: [String])]) -> [String] {
+        // Each part is an option with its value, or what precedes the first option.
+        let all = sides.map { Secrets.hidden(in: $0.words).joined(separator: " ").split(separator: /\s(?=--)/) }
+        let shared = Set(all).count > 1 ? all[0].filter { part in all.allSatisfy { $0.contains(part) } } : []
+        let own = all.map { $0.filter { !shared.contains($0) } }
+        let showsValues = own.contains { $0.count > 1 }
+        return zip(sides, own).reduce(into: []) { names, side in
+            let parts = side.1.map { showsValues ? $0.trimmingPrefix(/--(?:io|allocator|engine|transport)[ =]/) : $0 }
+            let typed = parts.isEmpty ? "defaults" : parts.joined(separator: " ")
+            var name = side.0.label.map { String($0.dropFirst(label.count)) } ?? typed
+            while names.contains(name) { name += " again" }
+            names.append(name)
+        }
     }
 }
 

@@ -35,7 +35,8 @@ extension ComparisonStage {
         let points = measured.filter { $0.place != nil }.map(\.sides.count).reduce(0, +)
         let length = options.length(
             measurements: points > 0 ? (points + pointsPerBudget - 1) / pointsPerBudget : measured.count)
-        StandardError.write(announcement(measured, length) + "; seed \(result.seed); Ctrl-C keeps complete blocks\n")
+        let opening = "\(announcement(measured, length)); seed \(result.seed); Ctrl-C keeps complete blocks"
+        StandardError.write(TerminalLines.paragraph(opening))
         SignalThread.start()
         let machine = try LocalMachine(data: URL(fileURLWithPath: options.folder).path)
         defer { machine.close() }
@@ -77,7 +78,7 @@ extension ComparisonStage {
     static func finish(_ result: ComparisonReport, options: BlockOptions) throws(LoadGenError) -> ExitStatus {
         do {
             // The conclusion is the last thing on the terminal, even if no file can be written.
-            defer { StandardOutput.write(ComparisonText.markdown(result, isForTerminal: true)) }
+            defer { StandardOutput.write(ComparisonPage(result).terminal) }
             StandardError.write("written: \(try result.write(results: options.results))\n")
         }
         return try status(of: result, isStrict: options.strict)

@@ -88,16 +88,15 @@ struct RegressionGate {
     /// The gate as Markdown, for the summary of a CI job or a comment on a pull request.
     var markdown: String {
         let lines = rows.map { row in
-            let cells = [
+            [
                 row.row, "\(row.baselineSide) \(ComparisonText.figure(row.baseline, of: row))",
                 "\(row.otherSide) \(ComparisonText.figure(row.other, of: row))", row.findingText,
                 (obstacle == nil ? decision(row) : .undecided).word,
             ]
-            return "| \(cells.map(MarkdownReport.escaped).joined(separator: " | ")) |\n"
         }
-        let notes = caveats.map { MarkdownReport.escaped($0) + "\n\n" }.joined()
-        return "**\(MarkdownReport.escaped(summary))**\n\n\(notes)| row | baseline | side | the side is | gate |\n"
-            + "|---|--:|--:|---|---|\n" + lines.joined()
+        let table = ReportTable(head: ["row", "baseline", "side", "the side is", "gate"], rows: lines, numbers: 1..<3)
+        return "**\(MarkdownReport.escaped(summary))**\n\n" + caveats.map { ReportPart.paragraph($0).markdown }.joined()
+            + table.markdown
     }
 
     /// A test case for each primary row and each check. An undecided row fails too, as in the exit status.

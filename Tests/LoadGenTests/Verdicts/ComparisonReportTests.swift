@@ -110,7 +110,7 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
     @Test func theMachinesCountersAreNoCause() {
         let (network, flushes) = (grown("network bytes", .bytes, 1e3, 1e9), grown("disk flushes", .count, 1, 900))
         #expect(slowdown(network, flushes) == slower + unexplained)
-        #expect(network.shownFinding.hasSuffix("; of the whole machine"))
+        #expect(network.scope == "; of the whole machine")
     }
 
     @Test func aStageIsNoCauseIfItIsTooSmallOrTheWritesOfAMixDontDiffer() {
@@ -144,8 +144,9 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         let file = URL(fileURLWithPath: #filePath + "/../../../Fixtures/Results/\(name)-0.18.json").standardized
         let stored = try #require(ComparisonReport.decoded(Data(contentsOf: file)))
         #expect(stored.conclusion.hasPrefix(answer) && !stored.conclusion.contains("jemalloc"))
-        for form in [ComparisonPage.render(stored), ComparisonText.markdown(stored)] {
+        for form in [ComparisonPage.render(stored), ComparisonPage(stored).markdown] {
             let start = String(form.split(separator: "<details")[0].split(separator: "</style>").last ?? "")
+                .replacing(/<[^>]*>/, with: " ")
             #expect(
                 start.contains(answer) && start.split(separator: " ").count { $0.contains(where: \.isLetter) } < 400)
         }
@@ -160,9 +161,10 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
 
     @Test func oneHugeRatioDoesNotSqueezeTheOtherRows() {
         let huge = row("time to free", .better, 100, 120, 140, .latency)
-        let axis = RatioAxis([win, huge])
-        #expect(axis.plot(win).inline == RatioAxis([win]).plot(win).inline)
-        #expect(axis.plot(win).inline.contains("<circle") && !axis.plot(huge).inline.contains("<circle"))
+        #expect(ComparisonFigure.reach(of: [win, huge]) == ComparisonFigure.reach(of: [win]))
+        var result = SimulatedMachine().compare([], .blocks(3))
+        result.rows = [win, huge]
+        #expect(result.chart?.inline.ranges(of: "<circle").count == 1, "the huge ratio is an arrow")
     }
 
     @Test func noiseDoesNotChooseAmongBetterSides() {
@@ -184,22 +186,22 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         let skipped = Measurement.untouched("skip list", reason: "--io does not touch the skip list")
         var result = SimulatedMachine().compare([skipped, work], .blocks(4))
         result.command = ["compare", "--side", "--io <x>"]
-        let (page, markdown) = (ComparisonPage.render(result), ComparisonText.markdown(result))
+        let (page, markdown) = (ComparisonPage.render(result), ComparisonPage(result).markdown)
         #expect(page.ranges(of: " sample\"").count == 8)
         #expect(page.contains("&lt;io1&gt;") && page.contains("LoadGen compare --side '--io &lt;x&gt;'"))
         #expect(!page.contains("<x>") && !page.contains("a|<b>"))
         #expect(!page.contains("http"), "a page loads nothing from elsewhere")
         #expect(page.contains(#/class="verdict conclusion"(?s:.*)does not touch(?s:.*)<h2>Method/#))
-        #expect(markdown.contains(#/\| skip list .* does not touch the skip list *\|\n\| a\\\|\\<b> /#))
-        let lines = markdown.split(separator: "\n").filter { !$0.hasPrefix("    ") && !$0.hasPrefix("<details>") }
+        #expect(markdown.contains(#/\| skip list .* does not touch the skip list .*\n\| a\\\|\\<b> /#))
+        let lines = markdown.split(separator: "\n").filter { !$0.hasPrefix("    ") && !$0.contains("details>") }
         #expect(lines.allSatisfy { !$0.contains(#/[^\\]</#) })
         #expect(markdown.split(separator: "<details>")[0].contains(MarkdownReport.escaped(result.conclusion)))
-        #expect(ComparisonText.markdown(result, isForTerminal: true).contains(#/\n\nUse y: .*\n$/#))
-        #expect(ComparisonText.prometheus(result).contains("verdict=\"faster\"} 1"))
+        #expect(ComparisonPage(result).terminal.contains(#/\n\nUse y: .*\n$/#))
+        #expect(result.prometheus.contains("verdict=\"faster\"} 1"))
         let stored = try #require(ComparisonReport.decoded(Data(result.encoded().utf8)))
         #expect(stored.sides == result.sides && ComparisonPage.render(stored) == page)
         result.kind = .matrix
-        #expect(ComparisonPage.render(result).contains("Ratios to &lt;x&gt;"))
+        #expect(ComparisonPage.render(result).contains(">against &lt;x&gt;</th>"))
     }
 
     /// The earlier rule advised hashlog on these samples, as "ahead, and worse in no row".

@@ -60,7 +60,7 @@ private func work(_ outcome: @escaping (Int, Int) throws(LoadGenError) -> SideOu
         let machine = SimulatedMachine()
         let result = machine.compare([machine.work("writes", ratios: [1])], .budget(seconds: 1, precision: nil))
         #expect(result.blocks == 3 && result.rows[0].low != nil)
-        #expect(ComparisonText.markdown(result).contains("took longer than the budget of 1 s"))
+        #expect(ComparisonPage(result).markdown.contains("took longer than the budget of 1 s"))
     }
 
     @Test func anInterruptionCountsOnlyCompleteBlocks() throws {
@@ -91,7 +91,7 @@ private func work(_ outcome: @escaping (Int, Int) throws(LoadGenError) -> SideOu
         machine.checks = { [Check("no_other_load", passed: $0 >= busyBlocks, detail: "73 % other load")] }
         let result = machine.compare([machine.work("writes", ratios: [2])], .blocks(8))
         #expect(result.conclusion.hasPrefix("Not valid") != isValid && result.conclusion.contains("Use ") == isValid)
-        for text in [ComparisonText.markdown(result), ComparisonPage.render(result), try result.encoded()] {
+        for text in [ComparisonPage(result).markdown, ComparisonPage.render(result), try result.encoded()] {
             #expect(text.contains("73 % other load, in \(busyBlocks) of 8 blocks of writes"))
         }
         #expect(try result.encoded().contains("\"valid\" : \(isValid)"))

@@ -122,13 +122,13 @@ import Testing
         #expect(stored.curve == result.curve && page == ComparisonPage.render(result))
         #expect(page.contains("rate of w over clients") && page.contains("&lt;b&gt;") && !page.contains("=<b>"))
         #expect(stored.curveCharts.map(\.name).prefix(2) == ["curve-rate.svg", "curve-p99.svg"])
-        let samples = ComparisonText.prometheus(stored).split(separator: "\n").filter { !$0.hasPrefix("#") }
+        let samples = stored.prometheus.split(separator: "\n").filter { !$0.hasPrefix("#") }
         let series = samples.map { $0.prefix { $0 != "}" } }
         #expect(Set(series).count == series.count)
         for name in ["estimate", "low", "high", "ratio"] {
             let labels = #"option="clients",value="a\"b",side="B",figure="rate""#
             #expect(series.contains { $0.hasPrefix("loadgen_curve_\(name){") && $0.contains(labels) })
         }
-        #expect(ComparisonText.markdown(stored).contains("rate (ops/s)"))
+        #expect(ComparisonPage(stored).markdown.contains("rate (ops/s)"))
     }
 }

@@ -78,7 +78,7 @@ private func result(_ words: String..., factors: [String: [Double]], blocks: Int
         var found = try result("backends", "--rows", "cold reads", factors: ["cold reads": [1, 2]])
         let (text, json) = (try #require(found.loadAdvice.first).text, try found.encoded())
         let stored = try #require(ComparisonReport.decoded(Data(json.utf8)))
-        for form in [json, ComparisonPage.render(stored), ComparisonText.markdown(stored, isForTerminal: true)] {
+        for form in [json, ComparisonPage.render(stored), ComparisonPage(stored).markdown] {
             #expect(form.contains(text))
         }
         found.failures = ["catch-up: no result"]

@@ -61,7 +61,8 @@ private func report() -> RunReport {
 
     @Test func flagsThatRunDoesNotKnowGoToTheServers() throws {
         let found = try sides("", "--io uring --history on -nodes=1 --audit-file 'a b'", "name=old --server /s", "")
-        #expect(found.map(\.name).filter { !$0.hasPrefix("--io uring") } == ["defaults", "old", "defaults again"])
+        #expect(
+            found.map(\.name).filter { !$0.hasPrefix("uring --history on") } == ["defaults", "old", "defaults again"])
         #expect(
             found[1].options.map(\.word) == [
                 "--io=uring", "--nodes=1", "--server-options=--history on --audit-file 'a b'",
@@ -164,7 +165,7 @@ private func report() -> RunReport {
         }
         let fair = result(policy: "always", nodes: 1)
         #expect(fair.inequality == nil)
-        #expect(ComparisonText.markdown(fair).contains("A ran with version: Valkey 8.1.1, durability: aof-fsync"))
+        #expect(ComparisonPage(fair).markdown.contains(#/version \| Valkey 8.1.1 .*\n\| durability \| aof-fsync/#))
         #expect(
             result(policy: "always", aof: 0, nodes: 3).conclusion.hasPrefix(
                 "The sides are unequal in durability (A: none, B: quorum-fsync) and nodes (A: 1, B: 3). "))

@@ -3,7 +3,7 @@
 import LabKit
 
 struct CurveChart {
-    private static let (left, right, top, bottom): (Double, Double, Double, Double) = (58, 464, 20, 190)
+    private static let (left, right, top, bottom): (Double, Double, Double, Double) = (58, 940, 46, 330)
     /// An axis whose ends differ by this factor or more is logarithmic.
     private static let logarithmicAcrossMin: Double = 8
     private static let logarithmicUpMin: Double = 20
@@ -43,8 +43,10 @@ struct CurveChart {
     var drawing: Drawing {
         let legend = curve.sides.count > 1 ? curve.sides : []
         var drawing = Drawing(
-            width: 480, height: Self.bottom + 36 + Double(max(0, legend.count - 1)) * Self.legendLineHeight,
+            width: ComparisonFigure.width,
+            height: Self.bottom + 36 + Double(max(0, legend.count - 1)) * Self.legendLineHeight,
             label: "\(figure) of \(curve.title)")
+        drawing.text("head", "\(drawing.label); a bar shows where the true value likely lies", (8, 16))
         drawAxes(on: &drawing)
         for (number, side) in curve.sides.enumerated() {
             // Sides stand a little apart, so that their bars don't hide each other.
@@ -54,16 +56,12 @@ struct CurveChart {
         for (number, side) in legend.enumerated() {
             let y = Self.bottom + 31 + Double(number) * Self.legendLineHeight
             drawing.dot(Self.style(number), (Self.left + 4, y - 4))
-            drawing.text("strong", Self.shortened(side, to: 32), (Self.left + 13, y))
+            drawing.text("strong", ComparisonText.shortened(side, to: 100), (Self.left + 13, y))
         }
         return drawing
     }
 
     private static func style(_ side: Int) -> String { "c\(side % 6 + 1)" + (side < 6 ? "" : " hollow") }
-
-    private static func shortened(_ text: String, to count: Int) -> String {
-        text.count <= count ? text : text.prefix(count - 1) + "…"
-    }
 
     private func drawAxes(on drawing: inout Drawing) {
         for tick in up.ticks(up.kind == .linear ? 5 : 6) {
@@ -76,7 +74,7 @@ struct CurveChart {
         var free = -Double.infinity
         for (value, x) in places {
             drawing.line("axis", (x, Self.bottom), (x, Self.bottom + 3))
-            let label = Self.shortened(value, to: length)
+            let label = ComparisonText.shortened(value, to: length)
             let half = Double(label.count) * Self.characterWidth / 2
             guard x - half >= free else { continue }
             drawing.text("", label, (x, Self.bottom + 15), .middle)

@@ -96,9 +96,9 @@ struct ServerPair: Sendable {
             || (busy.generator > busy.servers && busy.generator + busy.servers >= saturation * Double(processors))
     }
 
-    /// Marks the rates that the generator has limited, by the medians of their rows, and returns a note for each.
+    /// Marks the rates that the generator has limited, by the medians of their rows, and returns a note on them.
     static func markGeneratorLimits(in rows: inout [ComparisonRow], threads: Int, processors: Int) -> [String] {
-        var notes: [String] = []
+        var limited: [String] = []
         for index in rows.indices {
             let rate = rows[index]
             let costs = PeerRuns.rows(rate.row).filter { $0.quantity == .cost }
@@ -116,10 +116,9 @@ struct ServerPair: Sendable {
                 (isLimit(\.baseline) ? [rate.baselineSide] : []) + (isLimit(\.other) ? [rate.otherSide] : [])
             guard !sides.isEmpty else { continue }
             rows[index].generatorLimited = sides
-            notes.append(
-                "\(rate.row): the generator was the limit for \(sides.joined(separator: " and ")); compare the "
-                    + "servers' processor time instead.")
+            limited.append("\(sides.joined(separator: " and ")) in “\(rate.row)”")
         }
-        return notes
+        let note = "The generator was the limit for \(limited.joined(separator: "; "))."
+        return limited.isEmpty ? [] : [note + " Compare the servers' processor time instead."]
     }
 }

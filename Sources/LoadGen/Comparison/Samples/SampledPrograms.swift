@@ -10,7 +10,7 @@ struct SampledPrograms {
 
     /// One row for each `--figure`. The first is the primary row.
     private var rows: [ComparedRow] = []
-    private var sides: [(name: String, words: [String])] = []
+    private var sides: [(label: String?, words: [String])] = []
 
     /// Parses the values of `--side` and `--figure`.
     init(sides texts: [String], figures: [String]) throws(LoadGenError) {
@@ -31,15 +31,12 @@ struct SampledPrograms {
             guard !words.isEmpty, label != ComparisonSide.label else {
                 throw .usage("--side \(TypedValue.quoted(text)) is not a command; write 'name=WORD PROGRAM ARGUMENTS'")
             }
-            let typed = Secrets.hidden(in: words).joined(separator: " ")
-            var name = label.map { String($0.dropFirst(ComparisonSide.label.count)) } ?? typed
-            while sides.contains(where: { $0.name == name }) { name += " again" }
-            sides.append((name, words))
+            sides.append((label, words))
         }
     }
 
     var measurement: Measurement {
-        Measurement(name: rows[0].name, sides: sides.map(\.name), rows: rows, knowsServers: false) {
+        Measurement(name: rows[0].name, sides: ComparisonSide.names(of: sides), rows: rows, knowsServers: false) {
             index, folder, _ throws(LoadGenError) in
             // env searches the PATH, and takes variables before the program.
             let output = try ChildRun.run(
