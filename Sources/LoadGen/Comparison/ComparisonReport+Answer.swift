@@ -53,7 +53,8 @@ extension ComparisonReport {
             return caveats + ["There are too few blocks for a verdict. Measure at least \(PairedComparison.blocksMin)."]
         }
         let whole = ComparisonConclusion(rows, subject: subject, purpose: workloadName)
-        guard isValid else { return caveats + whole.findings }
+        // Runs that can't be trusted don't show that the sides are alike.
+        guard isValid else { return caveats + whole.differences }
         guard failures.isEmpty else {
             return caveats + whole.findings
                 + ["\(NumberText.counted(failures.count, "measurement")) failed, so there is no advice."]

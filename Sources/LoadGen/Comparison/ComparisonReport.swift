@@ -22,7 +22,7 @@ package struct ComparisonReport: Codable, Sendable {
         }
     }
 
-    /// A row that was not measured, because the sides can't differ in it.
+    /// A row that was not measured, because the sides can't differ in it or a run had too few latencies.
     struct UntouchedRow: Codable, Hashable, Sendable {
         var row: String
         var reason: String
@@ -72,6 +72,11 @@ package struct ComparisonReport: Codable, Sendable {
     var profileDifferences: [ProfileDifference]?
     /// Nil without `--vary`.
     var curve: Curve?
+
+    /// Notes a row without figures behind the rows so far.
+    mutating func leaveOut(_ row: String, because reason: String) {
+        untouched = (untouched ?? []) + [UntouchedRow(row: row, reason: reason, place: rows.count)]
+    }
 
     /// Gives the rows their intervals and verdicts, from their samples alone.
     mutating func judge() {

@@ -27,6 +27,16 @@ extension ComparisonRow {
         return "needs \(amount) \(word)\(noun)\(than)\(place)"
     }
 
+    /// A sentence about the bad blocks that the estimate of a primary row leaves out; nil if there are none.
+    var outlierText: String? {
+        guard leads, verdict != .none, let outliers = comparison?.badOutliers, let worst = outliers.first else {
+            return nil
+        }
+        return
+            "In \(outliers.count) of \(samples.side.count) blocks, \(ComparisonText.named(otherSide)) was worse by up "
+            + "to \(size(of: worst)) in “\(row)”; the estimate leaves such outliers out."
+    }
+
     /// `speed`, `processor time`, `“p99”`.
     func topic(within subject: String?) -> String {
         let label = label(within: subject)

@@ -19,12 +19,22 @@ enum ComparisonLength: Hashable, Sendable {
 final class ComparisonRun {
     /// The results of one measurement so far.
     private struct Tally {
-        let measurement: Measurement
+        var measurement: Measurement
         /// Indexed by block, side and row.
         var figures: [[[Double?]]] = []
         var longestBlockSeconds = 0.0
         var progress = VerdictRule.Progress.undecided
         var failure: String?
+        /// The rows of percentiles for which some run had too few latencies.
+        private(set) var scarce: Set<Int> = []
+
+        /// A scarce row loses all its figures. To leave out only the runs with few latencies would favour a slow side.
+        mutating func add(_ block: [[Double?]]) {
+            figures.append(block)
+            for side in block { scarce.formUnion(side.indices.filter { side[$0] == SideOutcome.tooFewLatencies }) }
+            guard !scarce.isEmpty else { return }
+            figures = figures.map { $0.map { $0.enumerated().map { scarce.contains($0) ? nil : $1 } } }
+        }
 
         var isRunning: Bool { failure == nil && measurement.untouchedReason == nil }
 
@@ -61,6 +71,7 @@ final class ComparisonRun {
     private let rule: VerdictRule
     private var tallies: [Tally]
     private var checks = ComparisonChecks()
+    private var notes: [String] = []
     private var sides: [ComparisonReport.Side] = []
     /// The function times of each profiled run, by side. Only `compare run`, which has one measurement, takes profiles.
     private var functionTimes: [String: [[String: Double]]] = [:]
@@ -94,14 +105,16 @@ final class ComparisonRun {
         }
         for tally in tallies {
             if let reason = tally.measurement.untouchedReason {
-                let row = ComparisonReport.UntouchedRow(
-                    row: tally.measurement.name, reason: reason, place: result.rows.count)
-                result.untouched = (result.untouched ?? []) + [row]
+                result.leaveOut(tally.measurement.name, because: reason)
             }
             if let failure = tally.failure { result.failures.append("\(tally.measurement.name): \(failure)") }
             if let load = tally.measurement.load { result.loads = (result.loads ?? []) + [load] }
             result.rows += tally.rows
+            for row in tally.scarce.sorted().map({ tally.measurement.rows[$0] }) where row.detail == nil {
+                result.leaveOut(row.name, because: "too few latencies in a run")
+            }
         }
+        result.notes += notes
         result.curve = Curve(tallies.map(\.measurement), figures: tallies.map(\.figures))
         result.blocks = tallies.map(\.figures.count).max() ?? 0
         result.seconds = machine.seconds
@@ -159,20 +172,27 @@ final class ComparisonRun {
         }
         let noise = machine.noiseChecks(after: measurement)
         if !noise.isEmpty { checks.add(noise, of: measurement.name, unit: "block") }
-        tallies[index].figures.append(figures)
+        tallies[index].add(figures)
+        for row in tallies[index].scarce.sorted() where measurement.rows[row].isPrimary {
+            notes = ["Without a p99, the mean latency is judged. A longer --duration gives more latencies."]
+            // All values of a curve have the same primary row.
+            for other in measurement.place == nil ? [index] : Array(tallies.indices) {
+                tallies[other].measurement.judgeByMean()
+            }
+        }
         tallies[index].longestBlockSeconds = max(tallies[index].longestBlockSeconds, machine.seconds - begun)
         if case .budget(_, let precision) = length {
             // Among so many details, one is nearly always on the edge of a verdict. That must not prolong the run.
             let comparisons = tallies[index].rows.filter { $0.detail == nil }.compactMap(\.comparison)
             tallies[index].progress = rule.progress(of: comparisons, precision: precision)
             if measurement.sides.count == 1,
-                Curve.points(of: measurement, blocks: tallies[index].figures).first?
+                Curve.points(of: tallies[index].measurement, blocks: tallies[index].figures).first?
                     .isNarrow(precision: precision ?? VerdictRule.sameMax) == true
             {
                 tallies[index].progress = .narrow
             }
         }
-        machine.say(progressLine(tallies[index], figures))
+        machine.say(progressLine(tallies[index]))
     }
 
     private func run(_ measurement: Measurement, side: Int, block: Int) throws(LoadGenError) -> [Double?] {
@@ -192,7 +212,9 @@ final class ComparisonRun {
         var figures: [Double?] = []
         for (index, row) in measurement.rows.enumerated() {
             let figure = (index < outcome.figures.count ? outcome.figures[index] : nil) ?? 0
-            let isKnown = figure > 0 && figure.isFinite
+            // Only the p99 of a load has another row that can be primary in its place.
+            let isKnown =
+                row.isPrimary && row.figure != .p99 ? figure > 0 && figure.isFinite : SideOutcome.isGiven(figure)
             guard isKnown || !row.isPrimary else { throw .failed("\(name) gave no figure for \(row.name)") }
             figures.append(isKnown ? figure : nil)
         }
@@ -200,9 +222,9 @@ final class ComparisonRun {
     }
 
     /// `[12 s of 80 s] block 2, writes: posix 8 000 ops/s, uring 8 100 ops/s`, with each primary row.
-    private func progressLine(_ tally: Tally, _ figures: [[Double?]]) -> String {
+    private func progressLine(_ tally: Tally) -> String {
         let rows = tally.measurement.rows.enumerated().filter(\.element.isPrimary).map { index, row in
-            let values = zip(tally.measurement.sides, figures).map { side, values in
+            let values = zip(tally.measurement.sides, tally.figures.last ?? []).map { side, values in
                 "\(side) \(ComparisonText.figure(values[index] ?? 0)) \(row.quantity.rawValue)"
             }
             return "\(row.name): \(values.joined(separator: ", "))"

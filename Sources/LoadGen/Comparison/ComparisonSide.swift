@@ -44,13 +44,6 @@ package struct ComparisonSide: Hashable, Sendable {
     func values(of compared: [ComparedOption]) -> [RunOption] {
         compared.map { .typed($0.rawValue, value: changed[$0] ?? $0.standard) }
     }
-
-    /// - Throws: `failed` if the values that a run `used` differ from this side's values.
-    func require(_ compared: [ComparedOption], used: (ComparedOption) -> String) throws(LoadGenError) {
-        let (ran, wanted) = (compared.map(used), values(of: compared).compactMap(\.value))
-        guard ran != wanted else { return }
-        throw .failed("the run used '\(ran.joined(separator: " "))' instead of '\(wanted.joined(separator: " "))'")
-    }
 }
 
 extension ComparisonSide {

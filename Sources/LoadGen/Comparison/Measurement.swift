@@ -11,7 +11,7 @@ struct Measurement {
     let name: String
     /// The baseline comes first.
     let sides: [String]
-    let rows: [ComparedRow]
+    private(set) var rows: [ComparedRow]
     /// The command of each side, if all sides are runs of LoadGen.
     private(set) var commands: [SampleCommand] = []
     /// False if servers on this machine are not children of this process. Their work would look like other load.
@@ -33,6 +33,14 @@ extension Measurement {
         let rows = ComparedRow.marked(rows)
         self.init(name: name, sides: sides, rows: rows) { side, folder, seed throws(LoadGenError) in
             try SideOutcome(all: try measure(side, folder, seed), of: rows)
+        }
+    }
+
+    /// Makes the mean latency the primary row in place of the p99.
+    mutating func judgeByMean() {
+        for index in rows.indices where rows[index].figure == .p99 { rows[index].isPrimary = false }
+        for index in rows.indices where rows[index].figure == .meanLatency {
+            (rows[index].isPrimary, rows[index].detail) = (true, nil)
         }
     }
 
@@ -75,8 +83,8 @@ struct ComparedRow {
     let name: String
     let quantity: Quantity
     /// Primary rows decide when a measurement stops, need the least evidence, and lead the conclusion.
-    let isPrimary: Bool
-    let detail: RowDetail?
+    fileprivate(set) var isPrimary: Bool
+    fileprivate(set) var detail: RowDetail?
     /// Where a workload's report has the value; nil for other rows.
     private(set) var figure: RunFigure?
 
@@ -116,10 +124,17 @@ struct SideOutcome {
 }
 
 extension SideOutcome {
+    /// Stands for a percentile that has fewer than ten latencies beyond it.
+    static let tooFewLatencies: Double = -.infinity
+
+    static func isGiven(_ figure: Double?) -> Bool {
+        figure.map { $0 > 0 && $0.isFinite || $0 == tooFewLatencies } == true
+    }
+
     /// - Throws: `failed` unless each row has a figure.
     init(all figures: [Double?], of rows: [ComparedRow]) throws(LoadGenError) {
         assert(figures.count == rows.count, "a run gives one figure for each row")
-        let missing = zip(rows, figures).filter { $1 ?? 0 <= 0 || $1?.isFinite == false }.map(\.0.name)
+        let missing = zip(rows, figures).filter { !Self.isGiven($1) }.map(\.0.name)
         guard missing.isEmpty else { throw .failed("the run gave no figure for " + missing.joined(separator: ", ")) }
         self.init(figures: figures)
     }

@@ -39,13 +39,17 @@ struct RegressionGate {
     private func decision(_ row: ComparisonRow) -> Decision {
         guard let low = row.low, let high = row.high else { return .undecided }
         if slowdown(row.ratio, of: row) > limit { return slowdown(high, of: row) > 0 ? .failed : .undecided }
+        // The machine may have caused the outliers, or the side may stall in some of its runs.
+        if let all = row.comparison, !all.badOutliers.isEmpty, slowdown(all.untrimmedRatio, of: row) > limit {
+            return .undecided
+        }
         return slowdown(low, of: row) < 2 * limit ? .passed : .undecided
     }
 
     private func name(_ row: ComparisonRow) -> String { "\(row.otherSide) in “\(row.row)”" }
 
     /// The decision in words, and what the gate did not judge.
-    var summary: String { ([verdict] + omissions).joined(separator: " ") }
+    var summary: String { ([verdict] + omissions + rows.compactMap(\.outlierText)).joined(separator: " ") }
 
     private var verdict: String {
         let size = ComparisonText.percent(limit)
@@ -104,7 +108,7 @@ struct RegressionGate {
         let cases = rows.map { row in
             Check(
                 "\(row.row): \(row.otherSide) against \(row.baselineSide)", passed: decision(row) == .passed,
-                detail: "\(decision(row).word): \(row.findingText)")
+                detail: "\(decision(row).word): \(row.findingText)" + (row.outlierText.map { ". " + $0 } ?? ""))
         }
         let whole = Check("comparison_usable", passed: obstacle == nil, detail: obstacle ?? "complete and valid")
         return JUnitReport.render(

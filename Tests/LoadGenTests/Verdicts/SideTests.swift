@@ -105,8 +105,7 @@ private func report() -> RunReport {
     @Test func aReportGivesFiguresChecksAndSettings() throws {
         var (run, side) = (report(), try sides("--slow-down 20")[0])
         let outcome = try sampler([side]).workload(.run(.keyWrite), isPaced: true).outcome(of: run)
-        #expect(outcome.figures.map { $0?.rounded() } == [198, 200, 50])
-        #expect(outcome.checks.contains { $0.check == "enough_latencies" && !$0.passed && !$0.voidsRun })
+        #expect(outcome.figures.map { $0?.rounded() } == [SideOutcome.tooFewLatencies, 200, 50, 101])
         #expect(outcome.settings["options"] == "--slow-down=20" && outcome.settings["store.memory"] == "1")
 
         side.changed = [.io: "uring"]
@@ -136,7 +135,7 @@ private func report() -> RunReport {
         let found = Dictionary(uniqueKeysWithValues: rows.map { ($0.name.dropFirst(5), $1?.rounded()) })
         let expected: [Substring: Double?] = [
             "user time": 20_000, "kernel time": 40_000, "context switches": 4, "page faults": 4, "network bytes": 200,
-            "p50": 100, "update p99": 198, "read p99": nil,
+            "p50": 100, "update p50": 100, "update p99": SideOutcome.tooFewLatencies, "read p99": nil,
         ]
         #expect(found.filter { expected.keys.contains($0.key) } == expected)
     }

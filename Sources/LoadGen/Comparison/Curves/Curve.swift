@@ -57,7 +57,8 @@ extension Curve {
     /// - Parameter blocks: by block, side and row.
     static func points(of measurement: Measurement, blocks: [[[Double?]]]) -> [Point] {
         guard let place = measurement.place else { return [] }
-        return measurement.rows.enumerated().flatMap { index, row in
+        let rows = measurement.rows.enumerated().sorted { $0.element.isPrimary && !$1.element.isPrimary }
+        return rows.flatMap { index, row in
             let suffix = row.name.dropFirst(measurement.name.count + 1)
             return measurement.sides.enumerated().compactMap { number, side -> Point? in
                 let samples = blocks.map { $0[number][index] }

@@ -97,7 +97,7 @@ extension ComparisonReport {
         if let changing = durabilities.first(where: { $0.contains(Side.settingSeparator) }) {
             sentences.append("The durability changes along the curve (\(changing)).")
         }
-        sentences += curve.findings(rows: rows)
+        if isValid || curve.points.isEmpty { sentences += curve.findings(rows: rows) }
         if !missing.isEmpty, !curve.points.isEmpty {
             sentences.append("Nothing was measured at \(curve.option.label(ComparisonText.listed(missing))).")
         }

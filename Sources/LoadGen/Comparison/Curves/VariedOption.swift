@@ -73,16 +73,6 @@ extension Sampler {
     /// - Parameter words: the workload and the options that all sides share.
     func curve(over option: VariedOption, typed words: [String]) throws(LoadGenError) -> [Measurement] {
         for side in sides { try option.check(side) }
-        var measurements: [Measurement] = []
-        for value in option.values {
-            var sides = sides
-            // Such a run fails if its servers fall back to the other backend.
-            if option.name == ComparedOption.io.rawValue, ["posix", "uring"].contains(value) {
-                for index in sides.indices { sides[index].changed[.io] = value }
-            }
-            measurements.append(
-                try Sampler(sides: sides, size: size).workload(typed: words, at: (option, value)))
-        }
-        return measurements
+        return try option.values.map { value throws(LoadGenError) in try workload(typed: words, at: (option, value)) }
     }
 }

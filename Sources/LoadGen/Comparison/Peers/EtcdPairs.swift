@@ -91,7 +91,7 @@ struct EtcdPair: Sendable {
                 load, EtcdPhase(.put, .time(warmupSeconds: warmup, windowSeconds: seconds), pace: pace), processes)
             let steady = paced.figures(of: \.events)
             let burst = try Trial(load, EtcdPhase(.put, .operations(isQuick ? 300 : 1000)), processes)
-            let median = Double(paced.outcome.events.latencies.value(at: 0.5)) / 1e6
+            let median = Trial.milliseconds(at: 0.5, of: paced.outcome.events)
             return [median, steady.p99Milliseconds, steady.serverMicroseconds]
                 + burst.figures(of: \.events).values + Self.memory(of: processes)
         case .kubernetes:
@@ -149,13 +149,17 @@ struct EtcdPair: Sendable {
             busy = ((edges[1].servers - edges[0].servers) / passed, (edges[1].generator - edges[0].generator) / passed)
         }
 
+        static func milliseconds(at quantile: Double, of tally: LoopTally) -> Double {
+            RunFigure.milliseconds(at: quantile, of: LatencySummary(tally.latencies)) ?? 0
+        }
+
         /// `values` are in the order of ``PeerRuns/rows(_:)``.
         func figures(of part: KeyPath<EtcdOutcome, LoopTally>) -> (
             values: [Double], p99Milliseconds: Double, serverMicroseconds: Double
         ) {
             let tally = outcome[keyPath: part]
             let rate = Double(tally.completed) / outcome.windowSeconds
-            let (p99, servers) = (Double(tally.latencies.value(at: 0.99)) / 1e6, busy.servers / rate * 1e6)
+            let (p99, servers) = (Self.milliseconds(at: 0.99, of: tally), busy.servers / rate * 1e6)
             return ([rate, p99, servers, busy.generator / rate * 1e6], p99, servers)
         }
     }

@@ -51,7 +51,7 @@ struct PeerRuns: Sendable {
             outcome.checks += report.checks
             outcome.unchecked = (outcome.unchecked ?? []) + (report.unchecked ?? [])
         }
-        guard outcome.figures.allSatisfy({ $0 ?? 0 > 0 }) else { throw .failed("a run lacks one of its figures") }
+        guard outcome.figures.allSatisfy(SideOutcome.isGiven) else { throw .failed("a run lacks one of its figures") }
         return outcome
     }
 
@@ -62,8 +62,10 @@ struct PeerRuns: Sendable {
         sync()
         switch servers {
         case .strata(let server):
-            return try command(pair, place, on: Self.options(ofStrata: pair, server: server))
-                .runWorkload(folder: folder, seed: seed)
+            let command = command(pair, place, on: Self.options(ofStrata: pair, server: server))
+            let report = try command.runWorkload(folder: folder, seed: seed)
+            if report.state == .complete { try command.requireAskedValues(in: report) }
+            return report
         case .peer(let program):
             let peer = try pair.startPeer(program, folder: folder, seed: seed)
             defer { peer.close() }

@@ -122,9 +122,8 @@ struct StorageGroup: Sendable {
     }
 
     private func speeds(_ result: StorageResult) -> [Double] {
-        let latencies = result.row(.overwrite)?.service?.histogram.flatMap { try? LatencyHistogram(encoded: $0) }
-        return counted.map { result.rate($0) ?? 0 }
-            + stalls.map { Double(latencies?.value(at: $0.quantile) ?? 0) / 1e6 }
+        counted.map { result.rate($0) ?? 0 }
+            + stalls.map { RunFigure.milliseconds(at: $0.quantile, of: result.row(.overwrite)?.service) ?? 0 }
     }
 
     /// The latency quantiles of `overwrite` that get a row, with their names in db_bench's output.

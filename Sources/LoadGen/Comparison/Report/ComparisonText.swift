@@ -61,7 +61,8 @@ enum ComparisonText {
 
     /// Caveats that a reader must know, besides those of the checks.
     static func remarks(_ result: ComparisonReport) -> [String] {
-        var remarks: [String] = []
+        // A gate names the outliers itself.
+        var remarks = result.slowdownLimit == nil ? result.rows.compactMap(\.outlierText) : []
         if result.state == .aborted { remarks.append("Interrupted: these are the blocks that were complete.") }
         if let budget = result.budgetSeconds, result.seconds > budget, result.blocks == PairedComparison.blocksMin {
             remarks.append(

@@ -71,26 +71,12 @@ enum RunFigure: Equatable, Sendable {
         }
     }
 
-    /// A check that warns if few latencies lie beyond this percentile; nil for a figure that needs no such check.
-    func check(in report: RunReport) -> Check? {
-        guard self == .p99, let latency = Self.latency(in: report) else { return nil }
-        return Check(
-            "enough_latencies", passed: latency.value(at: 0.99) != nil,
-            detail: "a p99 is based on \(latency.count) values; a longer --duration makes it steadier", voidsRun: false)
-    }
-
     /// A paced load counts from the moment at which an operation was due.
     private static func latency(in report: RunReport) -> LatencySummary? {
         report.scenarios.first.flatMap { $0.response ?? $0.service }
     }
 
-    /// A run prints no percentile with fewer than ten values beyond it. A comparison takes it anyway, because leaving
-    /// out the slow runs would favour the slow side.
-    private static func milliseconds(at quantile: Double, of latency: LatencySummary?) -> Double? {
-        if let seconds = latency?.value(at: quantile) { return seconds * 1000 }
-        guard let encoded = latency?.histogram, let histogram = try? LatencyHistogram(encoded: encoded) else {
-            return nil
-        }
-        return Double(histogram.value(at: quantile)) / 1e6
+    static func milliseconds(at quantile: Double, of latency: LatencySummary?) -> Double? {
+        latency.map { $0.value(at: quantile).map { $0 * 1000 } ?? SideOutcome.tooFewLatencies }
     }
 }

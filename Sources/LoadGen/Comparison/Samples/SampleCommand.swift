@@ -99,6 +99,7 @@ struct SampleCommand {
         guard let data = FileManager.default.contents(atPath: file),
             let sample = try? JSONDecoder().decode(DiskSample.self, from: data)
         else { throw .failed("no result was written") }
+        try requireAskedValues(settings: []) { _ in sample.backend }
         return sample
     }
 
@@ -110,17 +111,36 @@ struct SampleCommand {
             throw .failed("\(side.name): \(report.failure?.split(separator: "\n").first ?? "the run was stopped")")
         }
         var outcome = SideOutcome(
-            figures: rows.map { $0.figure?.value(in: report) },
-            checks: report.checks + [rows[0].figure?.check(in: report)].compactMap(\.self), unchecked: report.unchecked)
+            figures: rows.map { $0.figure?.value(in: report) }, checks: report.checks, unchecked: report.unchecked)
         guard subject != .run(.skiplist) else { return outcome }
-        for (option, wanted) in side.changed where option.value(in: report.identity) != wanted {
-            throw .failed("the run used '\(option.value(in: report.identity))' instead of '\(wanted)'")
-        }
+        try requireAskedValues(in: report)
         outcome.settings = ComparisonReport.Side.settings(of: report, options: side.options)
         outcome.functionTimes = ProfileDifference.times(in: report)
         return outcome
     }
 
+    func requireAskedValues(in report: RunReport) throws(LoadGenError) {
+        try requireAskedValues(settings: report.serverSettings ?? []) { $0.value(in: report.identity) }
+    }
+
+    /// Throws `failed` if the run fell back to another value of a compared option, however that was asked for.
+    /// - Parameter settings: what the servers made of their flags, variables and file.
+    private func requireAskedValues(settings: [ServerSetting], used: (ComparedOption) -> String) throws(LoadGenError) {
+        // An old server can't show its settings.
+        let flags = options.filter { $0.name == "server-options" }.compactMap(\.value).joined(separator: " ")
+            .split { " ='\"".contains($0) }.map(String.init)
+        for option in ComparedOption.allCases {
+            let name = option.rawValue
+            let shown = settings.first { $0.name == name && $0.source != .standard }?.value
+            let flag = Array(zip(flags, flags.dropFirst())).last { $0.0 == "--" + name }?.1
+            guard let typed = shown ?? flag ?? options.value(of: name) else { continue }
+            let asked = OptionValue.ioName(TypedValue.word(typed))
+            guard asked != "auto", asked != used(option) else { continue }
+            throw .failed(
+                "side \(TypedValue.quoted(side.name)) asked for \(name) \(asked), but ran with \(used(option))"
+                    + (option == .io ? "; `\(ProgramName.server) doctor` says why" : ""))
+        }
+    }
 }
 
 /// A finished run of `LoadGen storage --results`.

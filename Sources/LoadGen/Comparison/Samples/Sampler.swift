@@ -21,6 +21,12 @@ struct MeasurementSize: Hashable, Sendable {
 
     var diskOptions: [RunOption] { ["--seconds=\(diskSeconds)", "--file-size=\(fileBytes)"] }
 
+    /// The seconds of a load at these values of `--rate`. A slow one gets up to 10 s, for the latencies of a p99.
+    func seconds(at rates: [String]) -> Double {
+        let slowest = rates.compactMap { try? TypedOption.rate($0) }.min() ?? .infinity
+        return max(serverSeconds, min(10, (12_000 / slowest).rounded(.up) / 10))
+    }
+
     static let full = MeasurementSize()
     static let quick = MeasurementSize(
         diskSeconds: 0.5, serverSeconds: 1, warmupSeconds: 0.3, skipListSeconds: 0.2, trials: 1, fileBytes: 128 << 20,
@@ -46,7 +52,8 @@ struct Sampler {
         assert(subject.isWorkload, "only run and failover write a sample")
         let name = name ?? subject.name
         var figures: [(suffix: String, RunFigure)] = [("", .rate), (" p99", .p99), (" server CPU", .processor)]
-        var lengths: [RunOption] = ["--duration=\(size.serverSeconds)", "--warmup=\(size.warmupSeconds)"]
+        let rates = sides.compactMap { (options + $0.options).value(of: "rate") }
+        var lengths: [RunOption] = ["--duration=\(size.seconds(at: rates))", "--warmup=\(size.warmupSeconds)"]
         var compared = ComparedOption.allCases
         if isPaced { figures.swapAt(0, 1) }
         switch subject {
@@ -65,9 +72,9 @@ struct Sampler {
             let detail = figure.1 == .processor && !countsCosts ? RowDetail() : nil
             return ComparedRow(name + figure.suffix, of: figure.1, isPrimary: place == 0, detail: detail)
         }
-        let rates = sides.compactMap { (options + $0.options).value(of: "rate") }
         let recovery = rates.contains(where: RateProfile.isMeant) ? ComparedRow(name + " recovery", of: .recovery) : nil
-        let rows = usual + [recovery].compactMap(\.self) + more
+        let mean = isPaced ? ComparedRow(name + " mean", of: .meanLatency, detail: RowDetail()) : nil
+        let rows = usual + [recovery, mean].compactMap(\.self) + more
         // A debug build must not rebuild itself here. Its check release_build voids the comparison.
         let flags: [RunOption] = size.isQuick ? ["--debug-ok", "--quick"] : ["--debug-ok"]
         // Only reading back shows that transactions were atomic.
@@ -145,7 +152,6 @@ struct Sampler {
         let commands = commands(.disk(pattern), options + size.diskOptions, setting: [.io])
         return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
             let sample = try commands[side].runDisk(folder: folder, seed: seed)
-            try sides[side].require([.io]) { _ in sample.backend }
             return try SideOutcome(all: [sample.operationsPerSecond], of: rows)
         }
     }
@@ -161,7 +167,7 @@ struct Sampler {
         return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
             try commands[side].run(folder: folder, seed: seed)
             let result = try StorageResult(below: folder)
-            try sides[side].require(compared) { $0.value(in: result.report.identity) }
+            try commands[side].requireAskedValues(in: result.report)
             return try SideOutcome(all: counted.map(result.rate) + [result.mebibytes("peak")], of: rows)
         }
     }

@@ -15,6 +15,8 @@ public struct PairedComparison: Hashable, Sendable {
     private static let blocksPerTrimmed = 7
     /// Figures are rounded, to MiB or to clock ticks, so equal ratios in all blocks don't prove that there is no noise.
     private static let deviationMin = 0.005
+    /// An outlier is worse than the estimate by more than this many standard deviations, and by this fraction.
+    private static let outlierMin: (deviations: Double, fraction: Double) = (3, 0.1)
     /// Bounds the logarithm of a ratio, so that every result is finite.
     private static let logarithmMax = 20.0
 
@@ -27,6 +29,10 @@ public struct PairedComparison: Hashable, Sendable {
     /// The p-value without a correction for other rows or for repeated tests.
     let pValue: Double
     let distribution: StudentDistribution
+    /// The ratios of the trimmed blocks that are far worse than the estimate, the worst first.
+    package let badOutliers: [Double]
+    /// The geometric mean of the ratios of all blocks.
+    package let untrimmedRatio: Double
 
     /// Fails unless both sides have a finite value above 0 in each of at least ``blocksMin`` blocks.
     package init?(baseline: [Double], other: [Double], isLessBetter: Bool, isPrimary: Bool) {
@@ -46,6 +52,9 @@ public struct PairedComparison: Hashable, Sendable {
         standardError = deviation / Double(kept.count).squareRoot()
         distribution = StudentDistribution(degrees: kept.count - 1)
         pValue = distribution.twoSided(effect / standardError)
+        let usualMin = effect - max(Self.outlierMin.deviations * deviation, log(1 + Self.outlierMin.fraction))
+        badOutliers = ratios[..<trimmed].filter { $0 < usualMin }.map(Self.ratio)
+        untrimmedRatio = Self.ratio(ratios.reduce(0, +) / Double(count))
     }
 
     /// The standard deviation of one run, as a fraction. A ratio has the variance of two runs.
