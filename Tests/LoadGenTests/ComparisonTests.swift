@@ -17,9 +17,9 @@ private func command(_ line: String...) throws -> CompareCommand { try CompareCo
 @Suite(.shared) struct ComparisonTests {
     @Test func whatCannotWorkIsRefused() throws {
         for line in [
-            ["backends", "HEAD"], ["commits", "HEAD"], ["runs"], ["backends", "--blocks", "1"],
+            ["keys", "kv_a"], ["commits", "HEAD"], ["runs"], ["backends", "--blocks", "1"],
             ["backends", "--loadgen", "/none"], ["runs", "A", "B", "--quick"], ["commits", "A", "B", "--loadgen", "C"],
-            ["backends", "--side", ""], ["backends", "--clients", "8"], ["run", "kv_a", "--side", ""],
+            ["backends", "--side", ""], ["runs", "A", "B", "C"], ["run", "kv_a", "--side", ""],
             ["commits", "A", "--qick"], ["programs", "--side", "a"], ["programs", "a", "--side", "a", "--side", "b"],
             ["backends", "--figure", "p99=ms"],
         ] {

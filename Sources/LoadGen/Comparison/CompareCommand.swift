@@ -18,7 +18,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             \(ProgramName.loadGen) compare run <workload> [<options of run>] --side <side> --side <side> [<options>]
             \(ProgramName.loadGen) compare run <workload> --vary <option>=<values> [--side <side> ...] [<options>]
             \(ProgramName.loadGen) compare programs --side <command> --side <command> [--figure <figure>] [<options>]
-            \(ProgramName.loadGen) compare <preset> [<options>]
+            \(ProgramName.loadGen) compare <preset> [<workload> [<options of run>]] [<options>]
             """,
         discussion: """
             \(ProgramName.loadGen) compare run kv_a --side '--io posix' --side '--io uring' --quick
@@ -26,6 +26,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             \(ProgramName.loadGen) compare run kv_b --side '--endpoints redis://localhost:6379' --side '--nodes 1'
             \(ProgramName.loadGen) compare run kv_write --vary clients=1,8,64,512 --quick
             \(ProgramName.loadGen) compare allocators --quick
+            \(ProgramName.loadGen) compare backends kv_a --rate 5k
 
             run takes the workloads and options of `\(ProgramName.loadGen) run`, and the workload failover. Each side \
             adds options of its own. A flag that run does not know goes to the servers. For one that both know, write \
@@ -33,7 +34,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
 
             programs runs a command for each sample. The last line that it prints has one number for each --figure.
 
-            Presets:
+            Presets. With a workload or a file, a preset measures its sides under that load, not under its own:
             backends: posix, uring
             allocators: system, arena, jemalloc
             engines: lsm, hashlog
@@ -56,7 +57,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
 
     @Argument(
         parsing: .allUnrecognized,
-        help: "For run: the workload and its options. For commits and runs: the two sides, the baseline first.")
+        help: "A workload or a file, and its options. For commits and runs, two sides come first: BASELINE OTHER.")
     package var words: [String] = []
 
     @Option(
@@ -67,7 +68,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             """)
     package var sides: [String] = []
 
-    @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("For run: " + CompareCommand.varyHelp))
+    @Option(parsing: .unconditionalSingleValue, help: ArgumentHelp("For a workload: " + CompareCommand.varyHelp))
     var vary: [String] = []
 
     package static let varyHelp: String =
@@ -107,6 +108,12 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
         }
     }
 
+    /// The user's workload and its options.
+    private var load: [String] { kind == .commits ? Array(words.dropFirst(2)) : words }
+
+    /// Whether the sides get the user's load, and not those of a preset.
+    var hasOwnLoad: Bool { kind == .run || !load.isEmpty && ![.runs, .peers, .kafka].contains(kind) }
+
     /// The sides of `compare run`. A curve without `--side` gets one side with the default options.
     func typedSides(executable: String) throws(LoadGenError) -> [ComparisonSide] {
         try ComparisonSide.parse(sides.isEmpty ? [""] : sides, executable: executable)
@@ -116,7 +123,7 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
     func plannedSides() throws(LoadGenError) -> [ComparisonSide] {
         switch kind {
         case .run: try typedSides(executable: "")
-        case .commits: words.map { ComparisonSide(name: $0, executable: "") }
+        case .commits: words.prefix(2).map { ComparisonSide(name: $0, executable: "") }
         default: kind.sides(executable: "")
         }
     }
@@ -125,14 +132,14 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
     func measurements(on sides: [ComparisonSide]? = nil) throws(LoadGenError) -> [Measurement] {
         let planned = try plannedSides()
         let sampler = Sampler(sides: sides ?? planned, size: options.size)
-        if let text = vary.first { return try sampler.curve(over: VariedOption(parsing: text), typed: words) }
-        let all = kind == .run ? [try sampler.workload(typed: words)] : sampler.preset(kind)
+        if let text = vary.first { return try sampler.curve(over: VariedOption(parsing: text), typed: load) }
+        let all = hasOwnLoad ? [try sampler.workload(typed: load)] : sampler.preset(kind)
         guard !runsOnlyMainRows else { return all.filter { Sampler.mainRows(of: kind).contains($0.name) } }
         return try options.choose(among: all, name: \.name)
     }
 
     /// Whether only the main measurements of a preset run.
-    var runsOnlyMainRows: Bool { kind != .run && options.quick && options.rows == nil }
+    var runsOnlyMainRows: Bool { !hasOwnLoad && options.quick && options.rows == nil }
 
     /// Validates the arguments.
     package func check() throws(LoadGenError) {
@@ -141,21 +148,20 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             throw .usage("\(kind.rawValue) has its own sides; for yours write \(name) run WORKLOAD --side … --side …")
         }
         guard kind == .programs || figures.isEmpty else { throw .usage("--figure is only for \(name) programs") }
-        guard kind == .run || vary.isEmpty else { throw .usage("--vary is only for \(name) run WORKLOAD") }
+        guard hasOwnLoad || vary.isEmpty else { throw .usage("--vary needs a workload: \(name) run WORKLOAD --vary …") }
         switch kind {
-        case .peers, .kafka: break
         case .programs:
             guard sides.count >= 2, words.isEmpty, options.rows == nil, options.loadgen == nil else {
                 throw .usage(
                     "programs takes two or more commands in quotes, and no workload, --rows or --loadgen: "
                         + "\(name) programs --side './bench old' --side './bench new'")
             }
-        case .run where !vary.isEmpty:
+        case _ where !vary.isEmpty:
             guard vary.count == 1 else {
                 throw .usage("a curve has one --vary; to vary a second option, give a --side for each of its values")
             }
             guard options.rows == nil else { throw .usage("--vary names the values: leave --rows out") }
-            guard options.failIfSlower == nil || sides.count >= 2 else {
+            guard options.failIfSlower == nil || kind != .run || sides.count >= 2 else {
                 throw .usage("--fail-if-slower compares sides at each value: give --side twice or more")
             }
         case .run:
@@ -163,16 +169,16 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
                 throw .usage(
                     "give --side twice or more, or --vary: \(name) run kv_write --side '' --side '--io uring'")
             }
-        case .commits, .runs:
-            try refuse(words.first { $0.hasPrefix("-") })
-            guard words.count == 2 else {
-                throw .usage("\(kind.rawValue) needs two sides: \(name) \(kind.rawValue) BASELINE OTHER")
-            }
-        default:
-            try refuse(words.first { $0.hasPrefix("-") })
-            guard words.isEmpty else {
-                throw .usage("\(kind.rawValue) has its own sides; leave out '\(words.joined(separator: " "))'")
-            }
+        default: break
+        }
+        if kind == .commits || kind == .runs,
+            words.prefix(2).count(where: { !$0.hasPrefix("-") }) < 2 || kind == .runs && words.count > 2
+        {
+            throw .usage("\(kind.rawValue) needs two sides, as in \(name) \(kind.rawValue) BASELINE OTHER")
+        }
+        if kind == .keys, hasOwnLoad {
+            throw .usage(
+                "each side of keys has its own load; leave out \(TypedValue.quoted(words[0])) and what follows")
         }
         if kind == .runs, options.isAboutMeasuring {
             throw .usage("compare runs only reads stored runs: leave out the options that say how to measure")
@@ -181,12 +187,5 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
             throw .usage("compare commits builds its own programs: leave --loadgen out")
         }
         try options.check()
-    }
-
-    private func refuse(_ option: String?) throws(LoadGenError) {
-        guard let option else { return }
-        throw .usage(
-            "\(kind.rawValue) has no option \(TypedValue.quoted(option)); see \(ProgramName.loadGen) compare --help. "
-                + "Only compare run takes the options of a workload")
     }
 }

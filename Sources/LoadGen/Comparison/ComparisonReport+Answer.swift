@@ -21,21 +21,13 @@ extension ComparisonReport {
         return curve?.title ?? (rows.isEmpty ? "Compared: \(name)" : pairing)
     }
 
-    /// The one workload of `compare run`, which begins the names of its rows.
+    /// The user's one workload, which begins the names of all rows. Earlier versions did not store its name.
     private var subject: String? {
-        guard kind == .run, let word = rows.first?.row.split(separator: " ").first.map(String.init) else { return nil }
-        return rows.allSatisfy { $0.belongs(to: word) } ? word : nil
+        let first = kind == .run ? rows.first?.row.split(separator: " ").first.map(String.init) : nil
+        return (workload ?? first).flatMap { name in rows.allSatisfy { $0.belongs(to: name) } ? name : nil }
     }
 
-    /// The name that `compare run` or its file gave the workload, or else the workload's own.
-    var workloadName: String? {
-        guard let subject else { return nil }
-        let words = command ?? []
-        let names = zip(words, words.dropFirst() + [""]).compactMap { word, next in
-            word == "--name" ? next : word.hasPrefix("--name=") ? String(word.dropFirst("--name=".count)) : nil
-        }
-        return names.last ?? subject
-    }
+    private var workloadName: String? { workload ?? subject }
 
     var sideRows: [ComparisonRow] { rows.filter(\.judgesSides) }
 

@@ -70,6 +70,8 @@ package struct ComparisonReport: Codable, Sendable {
     var slowdownLimit: Double?
     /// Nil without `--profile`.
     var profileDifferences: [ProfileDifference]?
+    /// The name of the user's workload or scenario; nil for a curve, and for the loads of a preset.
+    var workload: String?
     /// Nil without `--vary`.
     var curve: Curve?
 

@@ -177,7 +177,7 @@ final class ComparisonRun {
             notes = ["Without a p99, the mean latency is judged. A longer --duration gives more latencies."]
             // All values of a curve have the same primary row.
             for other in measurement.place == nil ? [index] : Array(tallies.indices) {
-                tallies[other].measurement.judgeByMean()
+                tallies[other].measurement.judgeByMean(load: measurement.rows[row].load)
             }
         }
         tallies[index].longestBlockSeconds = max(tallies[index].longestBlockSeconds, machine.seconds - begun)

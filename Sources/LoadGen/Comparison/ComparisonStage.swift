@@ -35,8 +35,9 @@ package enum ComparisonStage {
                 "\(old.executable) is too old for a comparison, or does not run; measure its server with "
                     + "compare run WORKLOAD --side '--server PATH'")
         }
-        let result = try measure(
+        var result = try measure(
             measurements, kind: command.kind, options: command.options, arguments: arguments, notes: notes)
+        if command.hasOwnLoad, command.vary.isEmpty { result.workload = measurements[0].name }
         return try finish(result, options: command.options)
     }
 
@@ -57,7 +58,7 @@ package enum ComparisonStage {
             throw .usage("compare commits needs a checkout of Strata; run a LoadGen that was built inside one")
         }
         var builds: [CommitBuild] = []
-        for word in command.words { builds.append(try CommitBuild(word, checkout: checkout)) }
+        for word in command.words.prefix(2) { builds.append(try CommitBuild(word, checkout: checkout)) }
         var sides: [ComparisonSide] = []
         for build in builds {
             sides.append(

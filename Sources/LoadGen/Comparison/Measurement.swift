@@ -36,11 +36,11 @@ extension Measurement {
         }
     }
 
-    /// Makes the mean latency the primary row in place of the p99.
-    mutating func judgeByMean() {
-        for index in rows.indices where rows[index].figure == .p99 { rows[index].isPrimary = false }
-        for index in rows.indices where rows[index].figure == .meanLatency {
-            (rows[index].isPrimary, rows[index].detail) = (true, nil)
+    /// Makes the mean latency of a load its primary row in place of the p99.
+    mutating func judgeByMean(load: String?) {
+        for index in rows.indices where rows[index].load == load {
+            if rows[index].figure == .p99 { rows[index].isPrimary = false }
+            if rows[index].figure == .meanLatency { (rows[index].isPrimary, rows[index].detail) = (true, nil) }
         }
     }
 
@@ -87,6 +87,8 @@ struct ComparedRow {
     fileprivate(set) var detail: RowDetail?
     /// Where a workload's report has the value; nil for other rows.
     private(set) var figure: RunFigure?
+    /// The load of a scenario that has the figure; nil for the run's first.
+    private(set) var load: String?
 
     init(_ name: String, _ quantity: Quantity, isPrimary: Bool = false, detail: RowDetail? = nil) {
         self.name = name
@@ -95,9 +97,9 @@ struct ComparedRow {
         self.detail = detail
     }
 
-    init(_ name: String, of figure: RunFigure, isPrimary: Bool = false, detail: RowDetail? = nil) {
+    init(_ name: String, of figure: RunFigure, load: String? = nil, isPrimary: Bool = false, detail: RowDetail? = nil) {
         self.init(name, figure.quantity, isPrimary: isPrimary, detail: detail)
-        self.figure = figure
+        (self.figure, self.load) = (figure, load)
     }
 
     /// Makes the rates primary, or the first row if there is no rate.

@@ -154,7 +154,7 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
 
     @Test func theWorkloadHasTheNameOfItsFile() {
         var result = SimulatedMachine().compare([], .blocks(3))
-        (result.rows, result.kind, result.command) = ([win], .run, ["compare", "run", "reads", "--name=ycsb-c"])
+        (result.rows, result.workload) = ([row("ycsb-c", .better, 1.1, 1.2, 1.3)], "ycsb-c")
         #expect(result.conclusion == "Use uring for ycsb-c: it is 20 % faster than posix.")
         #expect(ComparisonPage.render(result).contains("<h1>ycsb-c: uring against posix</h1>"))
     }

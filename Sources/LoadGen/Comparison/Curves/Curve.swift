@@ -59,7 +59,9 @@ extension Curve {
         guard let place = measurement.place else { return [] }
         let rows = measurement.rows.enumerated().sorted { $0.element.isPrimary && !$1.element.isPrimary }
         return rows.flatMap { index, row in
-            let suffix = row.name.dropFirst(measurement.name.count + 1)
+            let parts = row.name.split(separator: " at " + place.option.label(place.value), maxSplits: 1)
+            let own =
+                parts.count > 1 ? String(parts[1].dropFirst()) : row.quantity == .rate ? "rate" : "time without a write"
             return measurement.sides.enumerated().compactMap { number, side -> Point? in
                 let samples = blocks.map { $0[number][index] }
                 let known = samples.compactMap(\.self)
@@ -69,8 +71,7 @@ extension Curve {
                     baseline: known.map { _ in median }, other: known, isLessBetter: false, isPrimary: true
                 ).map { VerdictRule.judge([$0])[0].ratio.map { $0 * median } }
                 return Point(
-                    side: side, value: place.value,
-                    figure: !suffix.isEmpty ? String(suffix) : row.quantity == .rate ? "rate" : "time without a write",
+                    side: side, value: place.value, figure: row.load.map { "\(own) of \($0)" } ?? own,
                     quantity: row.quantity, row: row.name, samples: samples, estimate: interval?.value ?? median,
                     low: interval?.low, high: interval?.high)
             }

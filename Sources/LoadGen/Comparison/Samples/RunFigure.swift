@@ -2,7 +2,7 @@
 import LabKit
 
 enum RunFigure: Equatable, Sendable {
-    // These come from the run's first scenario. Processor time and memory are those of all servers together.
+    // These come from the first row of a load. Processor time and memory are those of all servers together.
     case rate, p50, p99, p999, meanLatency, processor, residentMemory, peakMemory, anonymousMemory
     // These are the costs of one operation, for all servers together.
     case userTime, kernelTime, contextSwitches, pageFaults, systemCalls, syncs, diskFlushes, diskBytes, networkBytes
@@ -14,6 +14,8 @@ enum RunFigure: Equatable, Sendable {
     case generatorProcessor
     /// The median time without an acknowledged write around a fault.
     case gap
+    /// The longest time in which a load got no answer.
+    case longestGap
     /// The longest time to recover after the rate fell; all the time observed if the servers did not recover.
     case recovery
     // These measure a memtable in the process of LoadGen.
@@ -22,7 +24,7 @@ enum RunFigure: Equatable, Sendable {
     var quantity: Quantity {
         switch self {
         case .rate, .memtablePuts, .memtableGets: .rate
-        case .p50, .p99, .p999, .meanLatency, .latency, .stage, .gap, .recovery, .memtableFree: .latency
+        case .p50, .p99, .p999, .meanLatency, .latency, .stage, .gap, .longestGap, .recovery, .memtableFree: .latency
         case .processor, .userTime, .kernelTime, .generatorProcessor: .cost
         case .contextSwitches, .pageFaults, .systemCalls, .syncs, .diskFlushes: .count
         case .diskBytes, .networkBytes: .bytes
@@ -31,12 +33,15 @@ enum RunFigure: Equatable, Sendable {
     }
 
     /// In the unit of ``quantity``; nil if the run does not have it.
-    func value(in report: RunReport) -> Double? {
+    /// - Parameter load: the name of one load of a scenario; nil for the run's first.
+    func value(in report: RunReport, load: String? = nil) -> Double? {
+        let first = report.scenarios.first { load == nil || $0.load == load }
         func scenario(_ name: String) -> ScenarioResult? { report.scenarios.first { $0.scenario == name } }
         func mebibytes(_ bytes: UInt64?) -> Double? { bytes.map { Double($0) / 1_048_576 } }
-        let (cost, latency) = (report.scenarios.first?.cost, Self.latency(in: report))
+        // A paced load counts from the moment at which an operation was due.
+        let (cost, latency) = (first?.cost, first?.response ?? first?.service)
         switch self {
-        case .rate: return report.scenarios.first?.operationsPerSecond
+        case .rate: return first?.operationsPerSecond
         case .p50: return Self.milliseconds(at: 0.5, of: latency)
         case .p99: return Self.milliseconds(at: 0.99, of: latency)
         case .p999: return Self.milliseconds(at: 0.999, of: latency)
@@ -55,25 +60,23 @@ enum RunFigure: Equatable, Sendable {
             let row = report.scenarios.dropFirst().first { $0.operation == kind }
             return Self.milliseconds(at: quantile, of: row?.response ?? row?.service)
         case .stage(let name):
-            return report.scenarios.first?.stages?.parts.first { $0.stage == name }.map { $0.meanSeconds * 1000 }
-        case .generatorProcessor: return report.scenarios.first?.generatorSecondsPerOperation.map { $0 * 1e6 }
+            return first?.stages?.parts.first { $0.stage == name }.map { $0.meanSeconds * 1000 }
+        case .generatorProcessor: return first?.generatorSecondsPerOperation.map { $0 * 1e6 }
         case .residentMemory: return mebibytes(cost?.memory?.residentBytes)
         case .peakMemory: return mebibytes(cost?.memory?.peakResidentBytes)
         case .anonymousMemory: return mebibytes(cost?.memory?.anonymousBytes)
         case .gap: return report.failover.flatMap { Sample($0.trials.map { $0.gapSeconds * 1000 }).median }
+        case .longestGap:
+            let series = report.series?.scenarios.first { $0.scenario == first?.scenario }
+            return series.map { 1000 * ($0.gaps?.map(\.seconds).max() ?? AnswerGap.secondsMin) }
         case .recovery:
             // A run can't tell a shorter time from none, and a ratio needs one above zero.
-            return report.scenarios.first?.course?.slowestRecovery.map { max(10, 1000 * $0.secondsAtLeast) }
+            return first?.course?.slowestRecovery.map { max(10, 1000 * $0.secondsAtLeast) }
         case .memtablePuts: return scenario("skiplist_hash_put_random")?.operationsPerSecond
         case .memtableGets: return scenario("skiplist_hash_get_random")?.operationsPerSecond
         case .memtableFree: return scenario("skiplist_free")?.service.map { $0.mean * 1000 }
         case .memtableMemory: return mebibytes(scenario("skiplist_free")?.residentBytes)
         }
-    }
-
-    /// A paced load counts from the moment at which an operation was due.
-    private static func latency(in report: RunReport) -> LatencySummary? {
-        report.scenarios.first.flatMap { $0.response ?? $0.service }
     }
 
     static func milliseconds(at quantile: Double, of latency: LatencySummary?) -> Double? {

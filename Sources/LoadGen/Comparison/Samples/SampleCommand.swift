@@ -12,6 +12,8 @@ struct SampleCommand {
         case run(Workload)
         /// `run` with a name that this build does not know. The side's LoadGen may know it.
         case runUnknown(String)
+        /// `run` with its loads in options.
+        case scenario
         case failover
         case storage([StorageVerb])
         case disk(DiskPattern)
@@ -20,6 +22,7 @@ struct SampleCommand {
             switch self {
             case .run(let workload): ["run", workload.row]
             case .runUnknown(let name): ["run", name]
+            case .scenario: ["run"]
             case .failover: ["failover"]
             case .storage(let verbs): ["storage"] + verbs.map(\.rawValue)
             case .disk(let pattern): ["disk", pattern.rawValue]
@@ -52,7 +55,8 @@ struct SampleCommand {
             switch subject {
             case .disk: ["--folder=\(folder)"]
             case .storage: ["--db=\(folder)/store", "--results=\(folder)"]
-            case .run, .runUnknown, .failover: [readsBack ? "--results=\(folder)" : "--sample=\(folder)/run.json"]
+            case .run, .runUnknown, .scenario, .failover:
+                [readsBack ? "--results=\(folder)" : "--sample=\(folder)/run.json"]
             }
         return arguments + ["--seed=\(seed)"] + places
     }
@@ -111,7 +115,8 @@ struct SampleCommand {
             throw .failed("\(side.name): \(report.failure?.split(separator: "\n").first ?? "the run was stopped")")
         }
         var outcome = SideOutcome(
-            figures: rows.map { $0.figure?.value(in: report) }, checks: report.checks, unchecked: report.unchecked)
+            figures: rows.map { $0.figure?.value(in: report, load: $0.load) }, checks: report.checks,
+            unchecked: report.unchecked)
         guard subject != .run(.skiplist) else { return outcome }
         try requireAskedValues(in: report)
         outcome.settings = ComparisonReport.Side.settings(of: report, options: side.options)

@@ -49,79 +49,60 @@ struct Sampler {
         _ subject: Subject, _ options: [RunOption] = [], name: String? = nil, isPaced: Bool = false,
         readsBack: Bool = false, countsCosts: Bool = true, adding more: [ComparedRow] = []
     ) -> Measurement {
-        assert(subject.isWorkload, "only run and failover write a sample")
         let name = name ?? subject.name
-        var figures: [(suffix: String, RunFigure)] = [("", .rate), (" p99", .p99), (" server CPU", .processor)]
+        func row(_ suffix: String, _ figure: RunFigure, isPrimary: Bool = false) -> ComparedRow {
+            ComparedRow("\(name) \(suffix)", of: figure, isPrimary: isPrimary)
+        }
         let rates = sides.compactMap { (options + $0.options).value(of: "rate") }
         var lengths: [RunOption] = ["--duration=\(size.seconds(at: rates))", "--warmup=\(size.warmupSeconds)"]
-        var compared = ComparedOption.allCases
-        if isPaced { figures.swapAt(0, 1) }
+        var rows = Self.speedRows(name, isPaced: isPaced)
+        rows.insert(ComparedRow(name + " server CPU", of: .processor, detail: countsCosts ? nil : RowDetail()), at: 2)
         switch subject {
-        case .failover: (figures, lengths) = ([("", .gap)], ["--trials=\(size.trials)"])
+        case .failover: (rows, lengths) = ([ComparedRow(name, of: .gap, isPrimary: true)], ["--trials=\(size.trials)"])
         case .run(.replay): lengths = []
-        case .run(.transact): figures += [(" p50", .p50), (" generator CPU", .generatorProcessor)]
+        case .run(.transact): rows += [row("p50", .p50), row("generator CPU", .generatorProcessor)]
         case .run(.skiplist):
-            figures = [
-                (" put", .memtablePuts), (" get", .memtableGets), (" time to free", .memtableFree),
-                (" resident memory", .memtableMemory),
+            rows = [
+                row("put", .memtablePuts, isPrimary: true), row("get", .memtableGets),
+                row("time to free", .memtableFree), row("resident memory", .memtableMemory),
             ]
-            (lengths, compared) = (["--duration=\(size.skipListSeconds)"], [.allocator])
+            lengths = ["--duration=\(size.skipListSeconds)"]
         default: break
         }
-        let usual = figures.enumerated().map { place, figure in
-            let detail = figure.1 == .processor && !countsCosts ? RowDetail() : nil
-            return ComparedRow(name + figure.suffix, of: figure.1, isPrimary: place == 0, detail: detail)
-        }
-        let recovery = rates.contains(where: RateProfile.isMeant) ? ComparedRow(name + " recovery", of: .recovery) : nil
-        let mean = isPaced ? ComparedRow(name + " mean", of: .meanLatency, detail: RowDetail()) : nil
-        let rows = usual + [recovery, mean].compactMap(\.self) + more
-        // A debug build must not rebuild itself here. Its check release_build voids the comparison.
-        let flags: [RunOption] = size.isQuick ? ["--debug-ok", "--quick"] : ["--debug-ok"]
+        if rates.contains(where: RateProfile.isMeant) { rows.append(row("recovery", .recovery)) }
         // Only reading back shows that transactions were atomic.
         let readsBack = readsBack || subject == .run(.transact)
+        return runs(name, rows + more, subject, options, lengths: lengths, readsBack: readsBack)
+    }
+
+    /// The rate and the p99 of a load, the primary row first. A paced load also has its mean latency, which becomes
+    /// primary if a run has too few latencies for a p99.
+    static func speedRows(_ name: String, load: String? = nil, isPaced: Bool) -> [ComparedRow] {
+        let rate = ComparedRow(name, of: .rate, load: load, isPrimary: !isPaced)
+        let tail = ComparedRow(name + " p99", of: .p99, load: load, isPrimary: isPaced)
+        let mean = ComparedRow(name + " mean", of: .meanLatency, load: load, detail: RowDetail())
+        return isPaced ? [tail, rate, mean] : [rate, tail]
+    }
+
+    /// - Parameter lengths: the options that say how long a sample takes, unless others are given.
+    func runs(
+        _ name: String, _ rows: [ComparedRow], _ subject: Subject, _ options: [RunOption], lengths: [RunOption],
+        readsBack: Bool
+    ) -> Measurement {
+        assert(subject.isWorkload, "only run and failover write a sample")
+        let compared = subject == .run(.skiplist) ? [.allocator] : ComparedOption.allCases
+        // A debug build must not rebuild itself here. Its check release_build voids the comparison.
+        let flags: [RunOption] = size.isQuick ? ["--debug-ok", "--quick"] : ["--debug-ok"]
         let commands = sides.map { side in
             let given = options + side.values(of: compared.filter { side.changed[$0] != nil }) + side.options
-            // Phases with times bring their own duration.
-            let hasPhases = given.value(of: "rate")?.contains(":") == true
-            let defaults = lengths.filter { given.value(of: $0.name) == nil && !(hasPhases && $0.name == "duration") }
+            // Phases and faults bring their own times.
+            let hasTimes = given.value(of: "rate")?.contains(":") == true || given.value(of: "at") != nil
+            let defaults = lengths.filter { given.value(of: $0.name) == nil && !(hasTimes && $0.name == "duration") }
             return SampleCommand(side: side, subject: subject, options: defaults + given + flags, readsBack: readsBack)
         }
         return measurement(name, rows, commands) { side, folder, seed throws(LoadGenError) in
             try commands[side].outcome(of: commands[side].runWorkload(folder: folder, seed: seed), rows: rows)
         }
-    }
-
-    /// Measures what the user asks for with `compare run`.
-    /// - Parameter point: makes it one value of a curve.
-    func workload(
-        typed words: [String], at point: (option: VariedOption, value: String)? = nil
-    ) throws(LoadGenError) -> Measurement {
-        let sorted = try RunWords(RunNotes.split(words).rest)
-        guard sorted.operands.count == 1 else {
-            let found =
-                sorted.operands.isEmpty ? "" : ", not \(TypedValue.quoted(sorted.operands.joined(separator: " ")))"
-            throw .usage("compare run needs one workload, such as kv_write\(found); put each --side in quotes")
-        }
-        let (known, word) = (Workload(argument: sorted.operands[0]), TypedValue.word(sorted.operands[0]))
-        let subject = word == Subject.failover.name ? .failover : known.map(Subject.run) ?? .runUnknown(word)
-        var (options, name) = (sorted.options, subject.name)
-        if let (option, value) = point {
-            options += try RunWords(["--" + option.label(value)]).options
-            name += " at " + option.label(value)
-            guard !(options + sides.flatMap(\.options)).contains(where: { $0.name == "profile" }) else {
-                throw .usage("--profile compares sides under one load: leave it or --vary out")
-            }
-        }
-        let hasRate =
-            sides.contains { (options + $0.options).value(of: "rate") != nil }
-            || known == .replay
-                && sides.contains { (options + $0.options).value(of: "speed").map(TypedValue.word) != "max" }
-        var details = known == .skiplist || subject == .failover ? [] : Self.details(of: known, name: name)
-        if point != nil { details.removeAll { $0.figure != .p50 && $0.figure != .residentMemory } }
-        var measurement = workload(
-            subject, options, name: name, isPaced: hasRate || known?.needsRate == true, adding: details)
-        measurement.place = point.map { CurvePlace(option: $0.option, value: $0.value, workload: subject.name) }
-        return measurement
     }
 
     /// The rows that explain a difference, and give no advice.
