@@ -114,24 +114,18 @@ package struct CompareCommand: ParsableCommand, DirectCommand {
     /// Whether the sides get the user's load, and not those of a preset.
     var hasOwnLoad: Bool { kind == .run || !load.isEmpty && ![.runs, .peers, .kafka].contains(kind) }
 
-    /// The sides of `compare run`. A curve without `--side` gets one side with the default options.
-    func typedSides(executable: String) throws(LoadGenError) -> [ComparisonSide] {
-        try ComparisonSide.parse(sides.isEmpty ? [""] : sides, executable: executable)
-    }
-
-    /// The sides without their builds, which is enough to check the command line.
-    func plannedSides() throws(LoadGenError) -> [ComparisonSide] {
-        switch kind {
-        case .run: try typedSides(executable: "")
-        case .commits: words.prefix(2).map { ComparisonSide(name: $0, executable: "") }
-        default: kind.sides(executable: "")
-        }
-    }
-
-    /// The measurements that were asked for, on these sides or on the planned ones.
-    func measurements(on sides: [ComparisonSide]? = nil) throws(LoadGenError) -> [Measurement] {
-        let planned = try plannedSides()
-        let sampler = Sampler(sides: sides ?? planned, size: options.size)
+    /// The measurements that were asked for. A curve without `--side` gets one side with the default options.
+    /// - Parameters:
+    ///   - loadgen: takes the samples. It may be left out to check the command line.
+    ///   - commits: the sides of `compare commits`, once they are built.
+    func measurements(by loadgen: String = "", commits: [ComparisonSide]? = nil) throws(LoadGenError) -> [Measurement] {
+        let compared: [ComparisonSide] =
+            switch kind {
+            case .run: try ComparisonSide.parse(sides.isEmpty ? [""] : sides, executable: loadgen)
+            case .commits: commits ?? words.prefix(2).map { ComparisonSide(name: $0, executable: "") }
+            default: kind.sides(executable: loadgen)
+            }
+        let sampler = Sampler(sides: compared, size: options.size)
         if let text = vary.first { return try sampler.curve(over: VariedOption(parsing: text), typed: load) }
         let all = hasOwnLoad ? [try sampler.workload(typed: load)] : sampler.preset(kind)
         guard !runsOnlyMainRows else { return all.filter { Sampler.mainRows(of: kind).contains($0.name) } }

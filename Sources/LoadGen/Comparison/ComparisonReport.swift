@@ -171,7 +171,9 @@ package struct ComparisonReport: Codable, Sendable {
     func encoded() throws(LoadGenError) -> String {
         var report = self
         for index in rows.indices { report.rows[index].finding = rows[index].findingText }
-        return try ResultFolder.json(Envelope(report: report))
+        return try LoadGenError.wrapping(JSONReport.text(of: Envelope(report: report))) {
+            .failed("the result could not be written as JSON: \($0)")
+        }
     }
 
     /// Writes all forms of the result, each whole or not at all.

@@ -8,17 +8,6 @@ import UserInput
 package enum ComparedOption: String, CaseIterable, Codable, Sendable {
     case io, allocator, engine, transport, security
 
-    /// The value that is used when this option is not being compared.
-    var standard: String {
-        switch self {
-        case .io: "posix"
-        case .allocator: "arena"
-        case .engine: "lsm"
-        case .transport: "tcp"
-        case .security: "off"
-        }
-    }
-
     /// The value that the servers of a run reported.
     func value(in identity: RunIdentity) -> String {
         switch self {
@@ -26,7 +15,7 @@ package enum ComparedOption: String, CaseIterable, Codable, Sendable {
         case .allocator: identity.allocator
         case .engine: identity.engine
         case .transport: identity.transport
-        case .security: identity.security ?? standard
+        case .security: identity.security ?? "off"
         }
     }
 }
@@ -40,9 +29,9 @@ package struct ComparisonSide: Hashable, Sendable {
     /// Further options of `LoadGen run`.
     var options: [RunOption] = []
 
-    /// The options that give this side its values, or the standard ones.
+    /// The options that give this side its values, as far as they are among `compared`.
     func values(of compared: [ComparedOption]) -> [RunOption] {
-        compared.map { .typed($0.rawValue, value: changed[$0] ?? $0.standard) }
+        compared.compactMap { option in changed[option].map { .typed(option.rawValue, value: $0) } }
     }
 }
 

@@ -1,6 +1,5 @@
 // Runs `LoadGen compare`: finds or builds the sides, measures them, and prints and stores the result.
 import Foundation
-import LabCluster
 import LabKit
 package import LoadCore
 
@@ -23,48 +22,39 @@ package enum ComparisonStage {
         }
         // A wrong command line is refused before anything is built.
         _ = try command.measurements()
-        let sides = try sides(command, arguments: arguments)
-        let measurements = try command.measurements(on: sides)
-        var notes: [String] = []
-        if command.runsOnlyMainRows {
-            notes.append("--quick measures only the main rows. Leave it out for all, or choose others with --rows.")
-        }
-        let isOwnBuild = command.kind != .commits && command.options.loadgen == nil
-        if !isOwnBuild, let old = sides.first(where: { !givesSamples($0.executable) }) {
-            throw .usage(
-                "\(old.executable) is too old for a comparison, or does not run; measure its server with "
-                    + "compare run WORKLOAD --side '--server PATH'")
-        }
+        let measurements =
+            command.kind == .commits
+            ? try command.measurements(commits: builds(of: Array(command.words.prefix(2))))
+            : try command.measurements(by: loadgen(command.options, arguments: arguments))
+        let note = "--quick measures only the main rows. Leave it out for all, or choose others with --rows."
+        let notes = command.runsOnlyMainRows ? [note] : []
         var result = try measure(
             measurements, kind: command.kind, options: command.options, arguments: arguments, notes: notes)
         if command.hasOwnLoad, command.vary.isEmpty { result.workload = measurements[0].name }
         return try finish(result, options: command.options)
     }
 
-    /// Whether this LoadGen has the workloads and options that ``Sampler`` uses.
-    private static func givesSamples(_ executable: String) -> Bool {
-        ChildRun.ask(executable, ["run", "ingest", "--check-only", "--debug-ok"])?.status == 0
-    }
-
-    private static func sides(
-        _ command: CompareCommand, arguments: [String]
-    ) throws(LoadGenError) -> [ComparisonSide] {
-        guard command.kind == .commits else {
-            let loadgen = try loadgen(command.options, arguments: arguments)
-            guard command.kind == .run else { return command.kind.sides(executable: loadgen) }
-            return try command.typedSides(executable: loadgen)
-        }
+    /// The sides of `compare commits`. Scripts/build-release builds their programs, and keeps them for the next time.
+    /// Call it before `SignalThread` starts, so that Ctrl-C stops a build.
+    private static func builds(of words: [String]) throws(LoadGenError) -> [ComparisonSide] {
         guard let checkout = PackageCheckout.containing(executable: try executable())?.folder else {
             throw .usage("compare commits needs a checkout of Strata; run a LoadGen that was built inside one")
         }
-        var builds: [CommitBuild] = []
-        for word in command.words.prefix(2) { builds.append(try CommitBuild(word, checkout: checkout)) }
-        var sides: [ComparisonSide] = []
-        for build in builds {
-            sides.append(
-                ComparisonSide(name: build.name, executable: try build.build(checkout: checkout)))
+        let commits = try words.map { word throws(LoadGenError) -> String in
+            let line = [
+                "git", "-C", checkout, "rev-parse", "--verify", "--quiet", "--end-of-options", word + "^{commit}",
+            ]
+            guard let output = CommandCapture.run(line), output.status == 0, output.text.count >= 40 else {
+                throw .usage("'\(word)' is not a commit of \(checkout)")
+            }
+            return output.text
         }
-        return sides
+        return try zip(words, commits).map { word, commit throws(LoadGenError) in
+            let (line, short) = ([checkout + "/Scripts/build-release", commit, "Server", "LoadGen"], commit.prefix(9))
+            return ComparisonSide(
+                name: commit.hasPrefix(word) ? String(short) : "\(word) (\(short))",
+                executable: try ReleaseBuild.folder(builtBy: line, namedBy: line) + "/LoadGen")
+        }
     }
 
     /// The LoadGen that takes the samples. A debug build first replaces itself by the release build.

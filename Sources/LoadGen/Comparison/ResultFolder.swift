@@ -4,15 +4,6 @@ import LabKit
 import LoadCore
 
 enum ResultFolder {
-    /// snake_case, keys sorted, so that two files can be compared line by line.
-    static func json(_ value: some Encodable) throws(LoadGenError) -> String {
-        do {
-            return try JSONReport.text(of: value)
-        } catch {
-            throw .failed("the result could not be written as JSON: \(error)")
-        }
-    }
-
     static func create(_ folder: String) throws(LoadGenError) {
         do {
             try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)

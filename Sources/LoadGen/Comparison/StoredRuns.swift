@@ -17,16 +17,13 @@ struct StoredRuns {
     ///   - sides: for each side the runs, separated by commas: an id, a folder, or the path of a run.json.
     ///   - results: the results folder; ids are looked up in its `runs` folder.
     init(_ sides: [String], results: String) throws(LoadGenError) {
-        func read(_ side: String) throws(LoadGenError) -> [RunReport] {
-            var reports: [RunReport] = []
-            for word in TypedValue.list(side) {
-                reports.append(try StoredRun.read(StoredRun.path(word, results: results)))
+        let runs = try sides.map { side throws(LoadGenError) in
+            try TypedValue.list(side).map { word throws(LoadGenError) in
+                try StoredRun.read(StoredRun.path(word, results: results))
             }
-            guard !reports.isEmpty else { throw .usage("name at least one run on each side") }
-            return reports
         }
-        baseline = try read(sides[0])
-        other = try read(sides[1])
+        guard !runs.contains(where: \.isEmpty) else { throw .usage("name at least one run on each side") }
+        (baseline, other) = (runs[0], runs[1])
     }
 
     /// Notes for the reader on everything that makes the runs less comparable.
@@ -51,9 +48,8 @@ struct StoredRuns {
         }
         let invalid = (baseline + other).filter { !$0.valid }.map(\.run)
         let all = baseline + other
-        let missing = Set(all.flatMap { $0.scenarios.map(\.scenario) }).sorted().filter { name in
-            Self.samples(all, name) { $0.operationsPerSecond } == nil
-        }
+        let missing = Set(all.flatMap { $0.scenarios.map(\.scenario) }).sorted()
+            .filter { Self.samples(.rate, of: $0, in: all) == nil }
         if !missing.isEmpty {
             notes.append("Left out, because a run has no figure for it: \(missing.joined(separator: ", ")).")
         }
@@ -71,47 +67,30 @@ struct StoredRuns {
     /// The rate, p50 and p99 of each scenario, as far as every run has a value above zero.
     /// - Parameter seed: seeds the bootstrap, which gives intervals if each side has ``intervalRunsMin`` runs.
     func rows(seed: UInt64) -> [ComparisonRow] {
-        let figures: [(name: String, quantity: Quantity, value: (ScenarioResult) -> Double?)] = [
-            ("", .rate, { $0.operationsPerSecond }), (" p50", .latency, { Self.latency($0, 0.5) }),
-            (" p99", .latency, { Self.latency($0, 0.99) }),
-        ]
-        var rows: [ComparisonRow] = []
-        for scenario in (baseline.first?.scenarios ?? []).map(\.scenario) {
-            for figure in figures {
-                guard let before = Self.samples(baseline, scenario, figure.value),
-                    let after = Self.samples(other, scenario, figure.value)
-                else { continue }
-                rows.append(row(scenario + figure.name, figure.quantity, before, after, seed: seed))
+        let figures: KeyValuePairs<String, RunFigure> = ["": .rate, " p50": .p50, " p99": .p99]
+        return (baseline.first?.scenarios ?? []).map(\.scenario).flatMap { scenario in
+            figures.compactMap { suffix, figure -> ComparisonRow? in
+                guard let before = Self.samples(figure, of: scenario, in: baseline),
+                    let after = Self.samples(figure, of: scenario, in: other),
+                    var row = ComparisonRow(
+                        ComparedRow(scenario + suffix, of: figure, isPrimary: figure == .rate), baseline: "A",
+                        other: "B", samples: ComparisonRow.Samples(baseline: before, side: after))
+                else { return nil }
+                let (above, below) = figure.quantity.isLessBetter ? (before, after) : (after, before)
+                // With fewer runs the interval would be far too narrow.
+                if min(before.count, after.count) >= Self.intervalRunsMin,
+                    let ratio = BootstrapRatio(above, by: below, isPaired: false)?.estimate(seed: seed)
+                {
+                    (row.ratio, row.low, row.high) = (ratio.value, ratio.low, ratio.high)
+                }
+                return row
             }
         }
-        return rows
     }
 
     /// One value of each run; nil unless all have one above zero.
-    private static func samples(
-        _ runs: [RunReport], _ scenario: String, _ value: (ScenarioResult) -> Double?
-    ) -> [Double]? {
-        let values = runs.compactMap { run in run.scenarios.first { $0.scenario == scenario }.flatMap(value) }
-        return values.count == runs.count && values.allSatisfy { $0 > 0 } ? values : nil
-    }
-
-    private func row(
-        _ name: String, _ quantity: Quantity, _ before: [Double], _ after: [Double], seed: UInt64
-    ) -> ComparisonRow {
-        let (above, below) = quantity.isLessBetter ? (before, after) : (after, before)
-        // With fewer runs the interval would be far too narrow.
-        let hasInterval = min(before.count, after.count) >= Self.intervalRunsMin
-        let ratio = hasInterval ? BootstrapRatio(above, by: below, isPaired: false)?.estimate(seed: seed) : nil
-        let middles = [above, below, before, after].map { Sample($0).median ?? 0 }
-        return ComparisonRow(
-            row: name, quantity: quantity, baselineSide: "A", otherSide: "B",
-            baseline: middles[2], other: middles[3], ratio: ratio?.value ?? middles[0] / middles[1], low: ratio?.low,
-            high: ratio?.high, verdict: .none, samples: ComparisonRow.Samples(baseline: before, side: after))
-    }
-
-    /// Returns a latency quantile in milliseconds. An open loop measures from the intended start.
-    private static func latency(_ scenario: ScenarioResult, _ quantile: Double) -> Double? {
-        let quantiles = (scenario.response ?? scenario.service)?.quantiles
-        return quantiles?.first { $0.quantile == quantile }.map { $0.seconds * 1000 }
+    private static func samples(_ figure: RunFigure, of scenario: String, in runs: [RunReport]) -> [Double]? {
+        let values = runs.compactMap { figure.value(in: $0, load: scenario) }.filter { $0 > 0 }
+        return values.count == runs.count ? values : nil
     }
 }

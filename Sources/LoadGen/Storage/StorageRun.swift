@@ -56,7 +56,9 @@ package enum StorageRun {
             report.state = failure == .interrupted ? .aborted : .failed
             report.failure = failure.description
         }
-        try store(report, outcomes, results: command.results)
+        let metrics = StorageOutcome.families(outcomes, identity: report.identity)
+        let files = try LoadGenError.wrapping(RunFiles.write(report, results: command.results, metrics: metrics))
+        StandardError.write("files  " + files.joined(separator: "\n       ") + "\n")
         if let failure { throw failure }
         return .success
     }
@@ -140,17 +142,5 @@ package enum StorageRun {
                 detail: "LoadGen was built for \(environment.build)")
         ]
         return report
-    }
-
-    private static func store(
-        _ report: RunReport, _ outcomes: [StorageOutcome], results: String
-    ) throws(LoadGenError) {
-        do throws(LabError) {
-            let files = try RunFiles.write(
-                report, results: results, metrics: StorageOutcome.families(outcomes, identity: report.identity))
-            StandardError.write("The report, with charts:\n  \(files[0])\n")
-        } catch {
-            throw LoadGenError.failed(error.description)
-        }
     }
 }

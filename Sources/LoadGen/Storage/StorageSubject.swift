@@ -107,13 +107,11 @@ final class StorageSubject: Sendable {
 
     /// Runs maintenance until the store has no step to run now.
     func settle() throws(StorageError) {
-        while try work() {}
-    }
-
-    /// One unit of background work; false when there is none.
-    private func work() throws(StorageError) -> Bool {
-        if let standalone { return try standalone.performMaintenance() }
-        return try store.performMaintenance()
+        if let standalone {
+            while try standalone.performMaintenance() {}
+        } else {
+            while try store.performMaintenance() {}
+        }
     }
 
     /// Stops the threads and closes the store. A store without a log is flushed first, or it would lose data.

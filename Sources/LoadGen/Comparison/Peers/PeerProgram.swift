@@ -15,13 +15,10 @@ package enum PeerProgram: String, CaseIterable, Sendable {
 
     package var package: String {
         switch self {
-        case .redis: "redis-server"
+        case .redis, .nats, .fio, .wrk: rawValue
         case .etcd: "etcd-server"
-        case .nats: "nats-server"
         case .rocksdb: "rocksdb-tools"
-        case .fio: "fio"
         case .redisBenchmark: "redis-tools"
-        case .wrk: "wrk"
         case .h2load: "nghttp2-client"
         }
     }

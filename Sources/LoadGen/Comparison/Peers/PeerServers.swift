@@ -128,11 +128,7 @@ final class PeerServers {
         while true {
             starts += 1
             let own = "\(folder)/start\(starts)"
-            do {
-                try FileManager.default.createDirectory(atPath: own, withIntermediateDirectories: true)
-            } catch {
-                throw .failed("can't make \(own): \(error.localizedDescription)")
-            }
+            try ResultFolder.create(own)
             do throws(LoadGenError) {
                 return try start(own)
             } catch {

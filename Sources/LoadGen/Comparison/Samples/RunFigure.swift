@@ -33,9 +33,9 @@ enum RunFigure: Equatable, Sendable {
     }
 
     /// In the unit of ``quantity``; nil if the run does not have it.
-    /// - Parameter load: the name of one load of a scenario; nil for the run's first.
+    /// - Parameter load: the name of a load, which is also that of its first row; nil for the run's first row.
     func value(in report: RunReport, load: String? = nil) -> Double? {
-        let first = report.scenarios.first { load == nil || $0.load == load }
+        let first = report.scenarios.first { load == nil || $0.scenario == load }
         func scenario(_ name: String) -> ScenarioResult? { report.scenarios.first { $0.scenario == name } }
         func mebibytes(_ bytes: UInt64?) -> Double? { bytes.map { Double($0) / 1_048_576 } }
         // A paced load counts from the moment at which an operation was due.

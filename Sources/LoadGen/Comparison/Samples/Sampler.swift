@@ -94,7 +94,7 @@ struct Sampler {
         // A debug build must not rebuild itself here. Its check release_build voids the comparison.
         let flags: [RunOption] = size.isQuick ? ["--debug-ok", "--quick"] : ["--debug-ok"]
         let commands = sides.map { side in
-            let given = options + side.values(of: compared.filter { side.changed[$0] != nil }) + side.options
+            let given = options + side.values(of: compared) + side.options
             // Phases and faults bring their own times.
             let hasTimes = given.value(of: "rate")?.contains(":") == true || given.value(of: "at") != nil
             let defaults = lengths.filter { given.value(of: $0.name) == nil && !(hasTimes && $0.name == "duration") }
