@@ -26,13 +26,6 @@ package struct ComparisonReport: Codable, Sendable {
     struct UntouchedRow: Codable, Hashable, Sendable {
         var row: String
         var reason: String
-        /// The number of measured rows before it.
-        var place: Int
-    }
-
-    enum Line {
-        case measured(ComparisonRow)
-        case untouched(UntouchedRow)
     }
 
     var schema = ComparisonReport.schemaName
@@ -75,9 +68,9 @@ package struct ComparisonReport: Codable, Sendable {
     /// Nil without `--vary`.
     var curve: Curve?
 
-    /// Notes a row without figures behind the rows so far.
+    /// Notes a row without figures.
     mutating func leaveOut(_ row: String, because reason: String) {
-        untouched = (untouched ?? []) + [UntouchedRow(row: row, reason: reason, place: rows.count)]
+        untouched = (untouched ?? []) + [UntouchedRow(row: row, reason: reason)]
     }
 
     /// Gives the rows their intervals and verdicts, from their samples alone.
@@ -100,14 +93,6 @@ package struct ComparisonReport: Codable, Sendable {
         forms[0].name = file.lastPathComponent
         try ResultFolder.write(
             forms.filter { FileManager.default.fileExists(atPath: folder + "/" + $0.name) }, to: folder)
-    }
-
-    /// The measured and the untouched rows, in their order.
-    var lines: [Line] {
-        (0...rows.count).flatMap { place -> [Line] in
-            let before = (untouched ?? []).filter { min(max($0.place, 0), rows.count) == place }.map(Line.untouched)
-            return place < rows.count ? before + [.measured(rows[place])] : before
-        }
     }
 
     var failedChecks: [Check] { (checks ?? []).filter { !$0.passed } }

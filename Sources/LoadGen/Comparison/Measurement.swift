@@ -44,7 +44,7 @@ extension Measurement {
         }
     }
 
-    /// A row that the sides can't differ in. The table shows `reason` in its place.
+    /// A row that the sides can't differ in. The report gives `reason` instead.
     static func untouched(_ name: String, reason: String) -> Measurement {
         Measurement(name: name, sides: [], rows: [], untouchedReason: reason) { _, _, _ throws(LoadGenError) in
             throw .failed(reason)

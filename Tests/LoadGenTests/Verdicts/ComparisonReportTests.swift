@@ -192,7 +192,7 @@ private func conclusion(_ rows: ComparisonRow..., kind: ComparisonKind = .backen
         #expect(!page.contains("<x>") && !page.contains("a|<b>"))
         #expect(!page.contains("http"), "a page loads nothing from elsewhere")
         #expect(page.contains(#/class="verdict conclusion"(?s:.*)does not touch(?s:.*)<h2>Method/#))
-        #expect(markdown.contains(#/\| skip list .* does not touch the skip list .*\n\| a\\\|\\<b> /#))
+        #expect(markdown.contains(#/\| a\\\|\\<b> (?s:.*)Not measured: skip list: --io does not touch/#))
         let lines = markdown.split(separator: "\n").filter { !$0.hasPrefix("    ") && !$0.contains("details>") }
         #expect(lines.allSatisfy { !$0.contains(#/[^\\]</#) })
         #expect(markdown.split(separator: "<details>")[0].contains(MarkdownReport.escaped(result.conclusion)))

@@ -33,13 +33,15 @@ package struct ComparisonPage {
 
     /// It is pasted into pull requests, so a table stands for the chart.
     var markdown: String {
-        let rows = result.curve?.table(rows: result.rows) ?? table(of: result.mainRows.map { .measured($0) })
+        let rows = result.curve?.table(rows: result.rows) ?? table(of: result.mainRows)
         return "# \(MarkdownReport.escaped(result.title))\n\n" + parts(showing: .table(rows)).map(\.markdown).joined()
     }
 
     var terminal: String {
-        let lines = result.lines.filter { if case .measured(let row) = $0 { !row.isMinor } else { true } }
-        let rows = result.curve?.table(rows: result.rows, isNarrow: true) ?? table(of: lines)
+        // With several sides, the details that don't differ would fill the screen.
+        let isPair = result.otherNames.count == 1
+        let shown = result.rows.filter { !$0.isMinor && (isPair || $0.detail == nil || $0.differs) }
+        let rows = result.curve?.table(rows: result.rows, isNarrow: true) ?? table(of: shown)
         let failed = result.failedChecks.map { (check: $0, word: Self.word(for: $0).lowercased()) }
         let gate = RegressionGate(result)?.summary.replacing(" " + (result.validity ?? "\n"), with: "") ?? ""
         let told = result.conclusion + gate
@@ -81,7 +83,9 @@ package struct ComparisonPage {
     }
 
     private var remarks: [String] {
-        ComparisonText.remarks(result) + result.failures.map { "Not measured: \($0)" } + result.notes
+        let reasons = Dictionary(grouping: result.untouched ?? [], by: \.reason)
+        let missing = result.failures + reasons.map { "\(ComparisonText.listed($1.map(\.row))): \($0)" }.sorted()
+        return ComparisonText.remarks(result) + missing.map { "Not measured: \($0)" } + result.notes
     }
 
     private static func word(for check: Check) -> String {
@@ -89,45 +93,31 @@ package struct ComparisonPage {
     }
 
     /// The medians and the finding of each row. A cell names its side if the column has several.
-    private func table(of lines: [ComparisonReport.Line]) -> ReportTable {
+    private func table(of rows: [ComparisonRow]) -> ReportTable {
         let (hasBaselines, hasOthers) = (result.baselineNames.count > 1, result.otherNames.count > 1)
-        let rows = lines.map { line -> [String] in
-            switch line {
-            case .untouched(let row): [row.row, "", "", row.reason]
-            case .measured(let row):
-                [
-                    row.row,
-                    (hasBaselines ? row.baselineSide + ": " : "") + ComparisonText.figure(row.baseline, of: row),
-                    (hasOthers ? row.otherSide + ": " : "") + ComparisonText.figure(row.other, of: row),
-                    row.shownFinding,
-                ]
-            }
+        let cells = rows.map { row -> [String] in
+            [
+                row.row, (hasBaselines ? row.baselineSide + ": " : "") + ComparisonText.figure(row.baseline, of: row),
+                (hasOthers ? row.otherSide + ": " : "") + ComparisonText.figure(row.other, of: row), row.shownFinding,
+            ]
         }
         let head = ["row", result.baselineName, result.otherName, "\(result.otherName) is"]
-        return ReportTable(head: head, rows: rows, numbers: 1..<3)
+        return ReportTable(head: head, rows: cells, numbers: 1..<3)
     }
 
     private var allFigures: ReportTable {
         let head = ["row", "measured", "against", "finding", result.baselineName, result.otherName]
-        var table = ReportTable(
-            head: head + ["ratio", "interval", "blocks", "noise", "p"], rows: [], numbers: 4..<11,
-            plots: (SamplePlot.head, []))
-        for line in result.lines {
-            switch line {
-            case .untouched(let row):
-                table.rows.append([row.row, "", "", row.reason] + table.numbers.map { _ in "" })
-                table.plots?.cells.append(nil)
-            case .measured(let row):
-                table.rows.append([
-                    row.row, row.otherSide, row.baselineSide, row.word + row.scope,
-                    ComparisonText.figure(row.baseline, of: row), ComparisonText.figure(row.other, of: row),
-                    NumberText.fixed(row.ratio, 2), ComparisonText.interval(row), String(row.samples.side.count),
-                    row.noise.map(ComparisonText.percent) ?? "–", ComparisonText.probability(row),
-                ])
-                table.plots?.cells.append(SamplePlot.drawing(row))
-            }
+        let cells = result.rows.map { row -> [String] in
+            [
+                row.row, row.otherSide, row.baselineSide, row.word + row.scope,
+                ComparisonText.figure(row.baseline, of: row), ComparisonText.figure(row.other, of: row),
+                NumberText.fixed(row.ratio, 2), ComparisonText.interval(row), String(row.samples.side.count),
+                row.noise.map(ComparisonText.percent) ?? "–", ComparisonText.probability(row),
+            ]
         }
-        return table
+        return ReportTable(
+            head: head + ["ratio", "interval", "blocks", "noise", "p"], rows: cells, numbers: 4..<11,
+            plots: (SamplePlot.head, result.rows.map(SamplePlot.drawing)))
     }
 
     /// Ratios by row and side.

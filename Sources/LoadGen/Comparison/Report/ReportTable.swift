@@ -7,8 +7,8 @@ struct ReportTable {
     var rows: [[String]]
     /// The columns that are aligned as numbers.
     var numbers: Range<Int> = 0..<0
-    /// A last column that only a page shows: its head, and a drawing or nil for each row.
-    var plots: (head: Drawing, cells: [Drawing?])?
+    /// A last column that only a page shows: its head, and a drawing for each row.
+    var plots: (head: Drawing, cells: [Drawing])?
 
     private static let gap: String = "  "
 
@@ -17,7 +17,7 @@ struct ReportTable {
         var cells = rows.map { $0.map(Page.escaped) }
         if let plots {
             columns.append(Page.Column(axis: plots.head))
-            cells = zip(cells, plots.cells).map { $0 + [$1?.inline ?? ""] }
+            cells = zip(cells, plots.cells).map { $0 + [$1.inline] }
         }
         return rows.isEmpty ? "" : Page.table(columns, cells)
     }
