@@ -22,17 +22,17 @@ import Testing
     }
 
     @Test func theSystemTimeOfOtherProgramsCounts() {
-        func stat(parent: Int, flags: Int = 0, _ ticks: Int) -> [UInt8] {
-            Array("1 (a) b) R \(parent) 0 0 0 0 \(flags) 0 0 0 0 0 \(ticks) 0 0 20".utf8)
+        func stat(parent: Int, flags: Int = 0, _ ticks: Int) -> String {
+            "1 (a) b) R \(parent) 0 0 0 0 \(flags) 0 0 0 0 0 \(ticks) 0 0 20"
         }
-        func programs(_ ticks: Int) -> OtherPrograms {
-            let stats: [Int32: [UInt8]] = [
+        func programs(_ ticks: Int) -> [Int32: ProcessFamily.Program] {
+            let stats: [Int32: String] = [
                 2: stat(parent: 0, flags: 0x20_0040, ticks), 10: stat(parent: 1, ticks), 11: stat(parent: 10, ticks),
-                12: stat(parent: 11, ticks), 20: stat(parent: 1, ticks), 21: [],
+                12: stat(parent: 11, ticks), 20: stat(parent: 1, ticks), 21: "",
             ]
-            return OtherPrograms(stats: stats, own: [10])
+            return ProcessFamily(stats: stats, observer: 10).programs(beside: [10])
         }
-        #expect(programs(500).seconds(since: programs(100)) == 4, "only process 20 is another program")
+        #expect(NoiseLog.seconds(from: programs(100), to: programs(500)) == 4, "only process 20 is another program")
         let (old, new) = (Self.counters("cpu 0 0 0 0 0 0 0 0"), Self.counters("cpu 100 0 900 1000 0 0 0 0"))
         #expect(NoiseLog.interval("", from: old, to: new, own: 1, seen: 4, seconds: 10).otherLoad == 0.2)
     }

@@ -104,10 +104,10 @@ package enum ServerProcess {
         return counts.isEmpty ? nil : counts.reduce(0) { $0 + Double(UInt64($1) ?? 0) }
     }
 
-    /// Parses the files of proc(5). Fields of `stat` count from the last `)`, because a name may hold any character.
+    /// Parses the files of proc(5).
     static func kernelCounts(stat: String, threads: [String], interfaces: String) -> KernelCounts {
         var counts = KernelCounts()
-        let fields = (stat.split(separator: ")").last ?? "").split(separator: " ").map { Double($0) ?? 0 }
+        let fields = ProcessFamily.fields(ofStat: stat)
         if fields.count > 12 {
             let ticks = SystemFiles.ticksPerSecond
             (counts.userSeconds, counts.kernelSeconds) = (fields[11] / ticks, fields[12] / ticks)

@@ -34,34 +34,14 @@ public struct DiskFloor: Codable, Hashable, Sendable {
         let path = folder + "/fdatasync-probe.tmp"
         let file = try create(path)
         defer { remove(file, at: path) }
-        let block = [UInt8](repeating: 0x5A, count: writeBytes)
-        var times: [Double] = []
-        times.reserveCapacity(writes)
-        for _ in 0..<writes {
-            let start = MonotonicClock.now()
-            guard write(file, block, block.count) == block.count else { throw LabError("write", path, errno: errno) }
-            guard fdatasync(file) == 0 else { throw LabError("fdatasync", path, errno: errno) }
-            times.append(MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
-        }
-        let sample = Sample(times)
+        let sample = Sample(try times(of: file, at: path, count: writes, appends: true))
         var floor = DiskFloor(
             writes: writes, minimumSeconds: sample.minimum ?? 0, p50Seconds: sample.quantile(0.5) ?? 0,
             p99Seconds: sample.quantile(0.99) ?? 0)
-        floor.bytesPerSecond = overwriteRate(of: file)
+        // These writes go to one place, so that no fresh pages of the cache are timed.
+        let large = try? times(of: file, at: path, bytes: largeBytes, count: 9, seconds: 0.5)
+        floor.bytesPerSecond = Sample((large ?? []).map { Double(largeBytes) / $0 }).median
         return floor
-    }
-
-    /// The median rate of some durable writes of 4 MiB to one place, so that no fresh pages of the cache are timed.
-    /// The probe ends after half a second on a slow disk.
-    private static func overwriteRate(of file: Int32) -> Double? {
-        let (chunk, began) = ([UInt8](repeating: 0x5A, count: 4 << 20), MonotonicClock.now())
-        var rates: [Double] = []
-        while rates.count < 9, MonotonicClock.seconds(from: began, to: MonotonicClock.now()) < 0.5 {
-            let start = MonotonicClock.now()
-            guard pwrite(file, chunk, chunk.count, 0) == chunk.count, fdatasync(file) == 0 else { return nil }
-            rates.append(Double(chunk.count) / MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
-        }
-        return Sample(rates).median
     }
 
     /// The fastest of some durable writes to one block. They change no size, so they can be faster than any append.
@@ -70,19 +50,26 @@ public struct DiskFloor: Codable, Hashable, Sendable {
         let path = folder + "/overwrite-probe.tmp"
         let file = try create(path)
         defer { remove(file, at: path) }
-        let (block, began) = ([UInt8](repeating: 0x5A, count: writeBytes), MonotonicClock.now())
-        var fastest = Double.infinity
-        for _ in 0..<50 {
-            let start = MonotonicClock.now()
-            guard pwrite(file, block, block.count, 0) == block.count, fdatasync(file) == 0 else {
-                throw LabError("write", path, errno: errno)
-            }
-            let end = MonotonicClock.now()
-            fastest = min(fastest, MonotonicClock.seconds(from: start, to: end))
-            if MonotonicClock.seconds(from: began, to: end) > 1 { break }
-        }
-        return fastest
+        return try times(of: file, at: path, count: 50, seconds: 1).reduce(.infinity, min)
     }
+
+    /// Times `count` durable writes, or as many as begin within `seconds`.
+    private static func times(
+        of file: Int32, at path: String, bytes: Int = writeBytes, count: Int, seconds: Double = .infinity,
+        appends: Bool = false
+    ) throws(LabError) -> [Double] {
+        let (block, began) = ([UInt8](repeating: 0x5A, count: bytes), MonotonicClock.now())
+        var times: [Double] = []
+        repeat {
+            let (start, offset) = (MonotonicClock.now(), appends ? times.count * bytes : 0)
+            guard pwrite(file, block, bytes, offset) == bytes else { throw LabError("write", path, errno: errno) }
+            guard fdatasync(file) == 0 else { throw LabError("fdatasync", path, errno: errno) }
+            times.append(MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
+        } while times.count < count && MonotonicClock.seconds(from: began, to: MonotonicClock.now()) < seconds
+        return times
+    }
+
+    private static let largeBytes: Int = 4 << 20
 
     /// Creates the empty file of a probe.
     private static func create(_ path: String) throws(LabError) -> Int32 {

@@ -156,14 +156,7 @@ package final class DiskWatch: Sendable {
 
     /// The seventh and the fourteenth field count sectors of 512 bytes.
     private static func deviceBytes(at path: String) -> (written: UInt64, discarded: UInt64)? {
-        let file = open(path, O_RDONLY | O_CLOEXEC)
-        guard file >= 0 else { return nil }
-        defer { close(file) }
-        var text = [UInt8](repeating: 0, count: 512)
-        let count = max(0, read(file, &text, 512))
-        let fields = text[..<count].split(separator: UInt8(ascii: " ")).map {
-            UInt64(String(decoding: $0, as: UTF8.self))
-        }
+        let fields = SystemFiles.text(path).split(separator: " ").map { UInt64($0) }
         guard fields.count > 14, let written = fields[6], let discarded = fields[13] else { return nil }
         return (written &* 512, discarded &* 512)
     }

@@ -66,11 +66,11 @@ public struct NoiseLog: Sendable {
     private struct Reading {
         let counters: MachineCounters
         let ownSeconds: Double
-        let others: OtherPrograms
+        let others: [Int32: ProcessFamily.Program]
         let time: UInt64
 
         init(processes: [Int32]) {
-            others = OtherPrograms(beside: processes)
+            others = ProcessFamily(of: SystemFiles.processes).programs(beside: Set(processes + [getpid()]))
             (counters, ownSeconds, time) = (.read(), NoiseLog.userSeconds(of: processes), MonotonicClock.now())
         }
     }
@@ -127,10 +127,16 @@ public struct NoiseLog: Sendable {
         let new = Reading(processes: processes)
         var interval = Self.interval(
             name, from: old.counters, to: new.counters, own: new.ownSeconds - old.ownSeconds,
-            seen: new.others.seconds(since: old.others), seconds: MonotonicClock.seconds(from: old.time, to: now))
+            seen: Self.seconds(from: old.others, to: new.others),
+            seconds: MonotonicClock.seconds(from: old.time, to: now))
         interval.canarySeconds = measureSpeed()
         intervals.append(interval)
         readings = readings.suffix(Self.readingsMax - 1) + [new]
+    }
+
+    /// The time that the programs which still run have used between two readings.
+    static func seconds(from old: [Int32: ProcessFamily.Program], to new: [Int32: ProcessFamily.Program]) -> Double {
+        new.reduce(0) { $0 + max(0, $1.value.seconds - (old[$1.key]?.seconds ?? 0)) }
     }
 
     /// - Parameters:
@@ -182,12 +188,9 @@ public struct NoiseLog: Sendable {
             getrusage(__rusage_who_t(who.rawValue), &usage)
             total += Double(usage.ru_utime.tv_sec) + Double(usage.ru_utime.tv_usec) / 1e6
         }
-        let ticks = SystemFiles.ticksPerSecond
         for process in processes {
-            let stat = SystemFiles.text("/proc/\(process)/stat")
-            // The command stands in parentheses and may hold anything; user time is the twelfth field after it.
-            let fields = stat.split(separator: ")").last?.split(separator: " ") ?? []
-            if fields.count > 11 { total += (Double(fields[11]) ?? 0) / ticks }
+            let fields = ProcessFamily.fields(ofStat: SystemFiles.text("/proc/\(process)/stat"))
+            if fields.count > 11 { total += fields[11] / SystemFiles.ticksPerSecond }
         }
         return ProcessFamily.descendants(of: processes).reduce(total) { $0 + $1.userSeconds }
     }

@@ -1,4 +1,5 @@
-// The resource use of a server's child processes, such as the one that rewrites Valkey's log. It only reads /proc.
+// The resource use of a server's child processes, such as the one that rewrites Valkey's log, and of the programs that
+// don't belong to a run. It only reads /proc.
 // LoadGen never counts as a server's child, even if that server started it.
 internal import Foundation
 internal import Glibc
@@ -14,6 +15,11 @@ package struct ProcessFamily {
         package var running: [Int32] = []
     }
 
+    /// The user and system time of a process.
+    struct Program: Hashable, Sendable {
+        var seconds: Double
+    }
+
     /// The fields of proc(5)'s `stat` that follow the name.
     private let fields: [Int32: [Double]]
     private let children: [Int32: [Int32]]
@@ -21,16 +27,17 @@ package struct ProcessFamily {
     private let observers: Set<Int32>
 
     private static let readingsMax: Int = 3
+    /// PF_KTHREAD, in the flags of `stat`.
+    private static let kernelThread: UInt64 = 0x20_0000
 
-    /// - Parameter stats: the text of each process's `stat`. Its name may hold any character, so fields count from the
-    ///   last `)`.
+    /// Parses the text of a process's `stat`. Its name may hold any character, so fields count from the last `)`.
+    package static func fields(ofStat stat: String) -> [Double] {
+        (stat.utf8.split(separator: UInt8(ascii: ")")).last.map(Array.init) ?? [])
+            .split(separator: UInt8(ascii: " ")).map { Double(UInt64(String(decoding: $0, as: UTF8.self)) ?? 0) }
+    }
+
     init(stats: [Int32: String], observer: Int32) {
-        let fields = stats.mapValues { stat in
-            (stat.utf8.split(separator: UInt8(ascii: ")")).last.map(Array.init) ?? [])
-                .split(separator: UInt8(ascii: " "), maxSplits: 15).map {
-                    Double(UInt64(String(decoding: $0, as: UTF8.self)) ?? 0)
-                }
-        }.filter { $0.value.count > 14 }
+        let fields = stats.mapValues(Self.fields(ofStat:)).filter { $0.value.count > 14 }
         let parents = fields.compactMapValues { Int32(exactly: $0[1]) }
         var (observers, next): (Set<Int32>, Int32?) = ([], observer)
         while let pid = next, observers.insert(pid).inserted { next = parents[pid] }
@@ -53,10 +60,20 @@ package struct ProcessFamily {
         return found
     }
 
-    private init(of processes: [Int32]) {
+    init(of processes: [Int32]) {
         var stats: [Int32: String] = [:]
         for pid in processes { stats[pid] = SystemFiles.text("/proc/\(pid)/stat") }
         self.init(stats: stats, observer: getpid())
+    }
+
+    /// The programs other than `own` and its descendants. The machine's counters can't give their system time, because
+    /// most of the kernel's work is done for the run.
+    func programs(beside own: Set<Int32>) -> [Int32: Program] {
+        fields.filter { pid, counts in
+            let ancestors = sequence(first: pid) { fields[$0].flatMap { Int32(exactly: $0[1]) } }
+            return (UInt64(exactly: counts[6]) ?? 0) & Self.kernelThread == 0
+                && !ancestors.prefix(fields.count + 1).contains(where: own.contains)
+        }.mapValues { Program(seconds: ($0[11] + $0[12]) / SystemFiles.ticksPerSecond) }
     }
 
     func descendants(of server: Int32, without others: [Int32]) -> Usage {
