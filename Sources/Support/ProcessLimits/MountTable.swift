@@ -10,6 +10,11 @@ package struct MountTable: Sendable {
         package var kind: String
         /// The options of the file system. Those of `cgroup` name its controllers.
         var options: [Substring]
+        /// The options of this mount, such as `rw,noatime`.
+        var flags: Substring
+
+        /// Both kinds of options, as `mount` prints them. Each kind begins with `rw` or `ro`.
+        package var optionsText: String { ([flags] + options.dropFirst()).joined(separator: ",") }
     }
 
     /// In the order in which they were mounted.
@@ -23,7 +28,7 @@ package struct MountTable: Sendable {
             guard let dash = fields.dropFirst(6).firstIndex(of: "-"), dash + 3 < fields.count else { return nil }
             return Mount(
                 root: Self.unescaped(fields[3]), point: Self.unescaped(fields[4]), kind: String(fields[dash + 1]),
-                options: fields[dash + 3].split(separator: ","))
+                options: fields[dash + 3].split(separator: ","), flags: fields[5])
         }
     }
 
@@ -48,8 +53,9 @@ package struct MountTable: Sendable {
     }
 }
 
-/// Reads a file of /proc or /sys to its end. Such files report a wrong size.
-func kernelFile(_ path: String) -> String? {
+/// Reads a file of /proc or /sys to its end. Such files report a wrong size, and give a table in whole lines. So
+/// `FileManager.contents` can't read them: it stops at the first short read.
+package func kernelFile(_ path: String) -> String? {
     guard let file = FileHandle(forReadingAtPath: path) else { return nil }
     defer { try? file.close() }
     return (try? file.readToEnd()).map { String(decoding: $0, as: UTF8.self) }

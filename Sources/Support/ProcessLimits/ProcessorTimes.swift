@@ -39,15 +39,11 @@ package enum ProcessorIdleTime {
 
     /// Parses proc(5). A processor whose thread waits for a disk (`iowait`) is idle.
     package static func ticks(stat: String, status: String) -> Double? {
-        let words = status.split(whereSeparator: \.isWhitespace)
-        guard let mask = words.drop(while: { $0 != "Cpus_allowed:" }).dropFirst().first else { return nil }
-        let digits = Array(mask.compactMap(\.hexDigitValue).reversed())
+        let allowed = ResourceLimits.allowedProcessors(status: status)
         let idle = stat.split(separator: "\n").prefix { $0.hasPrefix("cpu") }.compactMap { line -> Double? in
             let fields = line.split(separator: " ", maxSplits: 6)
             guard fields.count > 5, let number = UInt16(fields[0].dropFirst(3)).map(Int.init),
-                number / 4 < digits.count,
-                digits[number / 4] >> (number % 4) & 1 == 1, let idle = Double(fields[4]),
-                let waiting = Double(fields[5])
+                allowed.contains(number), let idle = Double(fields[4]), let waiting = Double(fields[5])
             else { return nil }
             return idle + waiting
         }

@@ -39,6 +39,30 @@ package struct ResourceLimits: Sendable {
         processors = max(1, quotas.reduce(min(online, bound ?? online), min))
     }
 
+    /// The numbers of the processors that a process is bound to; empty if they are unknown.
+    /// - Parameter status: the text of /proc/PID/status.
+    package static func allowedProcessors(status: String) -> Set<Int> {
+        let mask = status.split(whereSeparator: \.isWhitespace).drop { $0 != "Cpus_allowed:" }.dropFirst().first ?? ""
+        let digits = Array(mask.compactMap(\.hexDigitValue).reversed())
+        let numbers: Range<Int> = 0..<4 * digits.count
+        return Set(numbers.filter { (number: Int) -> Bool in digits[number / 4] & (1 << (number % 4)) != 0 })
+    }
+
+    /// How long quotas have stopped the threads of this process's control groups, summed over all processors.
+    package static func throttledSeconds(read: (String) -> String? = kernelFile) -> Double {
+        let mounts = MountTable(parsing: read("/proc/self/mountinfo") ?? "")
+        var seconds: Double = 0
+        for folder in Set(folders(of: "cpu", read("/proc/self/cgroup") ?? "", mounts)).sorted() {
+            let words: [Substring] = read(folder + "/cpu.stat")?.split(whereSeparator: \.isWhitespace) ?? []
+            // Version 2 counts microseconds, and version 1 nanoseconds.
+            for (name, value) in zip(words, words.dropFirst()) {
+                if name == "throttled_usec" { seconds += (Double(value) ?? 0) / 1e6 }
+                if name == "throttled_time" { seconds += (Double(value) ?? 0) / 1e9 }
+            }
+        }
+        return seconds
+    }
+
     /// The folders of the process's control group for one controller, and of the visible groups above it.
     /// - Parameter groups: the text of /proc/self/cgroup.
     private static func folders(of controller: Substring, _ groups: String, _ table: MountTable) -> [String] {
