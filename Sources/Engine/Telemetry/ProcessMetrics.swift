@@ -65,8 +65,10 @@ public enum ProcessMetrics {
         return Double(max(0, count - 3))
     }
 
+    /// `FileManager.contents` would stop at the first short read, which a file of /proc gives before its end.
     private static func read(_ path: String) -> String? {
-        guard let bytes = FileManager.default.contents(atPath: path) else { return nil }
-        return String(decoding: bytes, as: UTF8.self)
+        guard let file = FileHandle(forReadingAtPath: path) else { return nil }
+        defer { try? file.close() }
+        return (try? file.readToEnd()).map { String(decoding: $0, as: UTF8.self) }
     }
 }

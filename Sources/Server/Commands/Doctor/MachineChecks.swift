@@ -23,7 +23,7 @@ enum MachineChecks {
     }
 
     static func memory(totalBytes: Int? = nil, storeBytes: Int, limits: ResourceLimits = .own) -> DoctorFinding {
-        let text = (try? String(contentsOfFile: "/proc/meminfo", encoding: .utf8)) ?? ""
+        let text = kernelFile("/proc/meminfo") ?? ""
         let line = text.split(separator: "\n").first { $0.hasPrefix("MemAvailable:") }
         let machine = line?.split(separator: " ").dropFirst().first.flatMap { UInt64($0) }.map { $0 << 10 }
         guard let available = [machine, limits.memoryLimitBytes, totalBytes.map(UInt64.init)].compactMap({ $0 }).min()
