@@ -25,15 +25,19 @@ public struct IOBackend: Sendable {
 
     /// Picks and makes the backend. Asks the kernel unless `kind` is `posix`.
     public init(_ kind: IOBackendKind, _ options: UringOptions = UringOptions()) {
-        self.init(kind, options, PosixFileSystem())
+        self.init(kind, options, PosixFileSystem()) { _ in }
     }
 
     /// The backend of a server. It has a thread that frees large deleted files in steps, so that no sync waits.
-    package static func ofServer(_ kind: IOBackendKind) -> IOBackend {
-        IOBackend(kind, UringOptions(), PosixFileSystem(removal: GradualRemoval()))
+    /// - Parameter onFallback: is called once, with the reason, if a thread gets no ring although the probe got one.
+    package static func ofServer(_ kind: IOBackendKind, onFallback: @escaping @Sendable (String) -> Void) -> IOBackend {
+        IOBackend(kind, UringOptions(), PosixFileSystem(removal: GradualRemoval()), onFallback: onFallback)
     }
 
-    private init(_ kind: IOBackendKind, _ options: UringOptions, _ posix: PosixFileSystem) {
+    private init(
+        _ kind: IOBackendKind, _ options: UringOptions, _ posix: PosixFileSystem,
+        onFallback: @escaping @Sendable (String) -> Void
+    ) {
         guard kind != .posix else {
             self.init(posix, .posix, "posix, as asked for")
             return
@@ -42,7 +46,8 @@ public struct IOBackend: Sendable {
         case .available(let flags, _):
             let granted = flags.isEmpty ? "no setup flags" : flags.joined(separator: " ")
             let why = kind == .auto ? "the kernel allows it and it speeds up batches" : "as asked for"
-            self.init(UringFileSystem(options, over: posix), .uring, "uring, \(why); rings with \(granted)")
+            let files = UringFileSystem(options, over: posix, onFallback: onFallback)
+            self.init(files, .uring, "uring, \(why); rings with \(granted)")
         case .unavailable(let reason):
             self.init(posix, .posix, "posix instead of \(kind.rawValue): \(reason)")
         }

@@ -25,14 +25,21 @@ public struct UringOptions: Sendable, Hashable {
 public final class UringFileSystem: FileSystem {
     private let posix: PosixFileSystem
     private let options: UringOptions
+    private let onFallback: @Sendable (String) -> Void
     let counters = UringCounters()
 
     /// Creates the backend. Rings are created on first use; ``UringProbe`` tells whether the kernel allows them.
     public convenience init(_ options: UringOptions = UringOptions()) { self.init(options, over: PosixFileSystem()) }
 
-    /// - Parameter posix: does all that does not go through a ring.
-    package init(_ options: UringOptions, over posix: PosixFileSystem) {
+    /// - Parameters:
+    ///   - posix: does all that does not go through a ring.
+    ///   - onFallback: is called once, with the reason, when the first batch finds no ring.
+    package init(
+        _ options: UringOptions, over posix: PosixFileSystem,
+        onFallback: @escaping @Sendable (String) -> Void = { _ in }
+    ) {
         self.posix = posix
+        self.onFallback = onFallback
         precondition(
             options.inFlightMax > 0 && options.inFlightMax <= UringRing.entries && options.perEnterMax > 0,
             "a ring takes 1 to \(UringRing.entries) requests at a time")
@@ -59,12 +66,13 @@ public final class UringFileSystem: FileSystem {
             return
         }
         UringRing.withCurrent { ring in
-            guard let ring else {
-                counters.fallbacks.add(1, ordering: .relaxed)
+            switch ring {
+            case .success(let ring): UringBatch.perform(&operations, on: ring, options, counters)
+            case .failure(let refusal):
+                let isFirst = counters.fallbacks.add(1, ordering: .relaxed).oldValue == 0
+                if isFirst { onFallback(UringProbe.reason(refusal.code)) }
                 for position in operations.indices { operations[position].performAlone() }
-                return
             }
-            UringBatch.perform(&operations, on: ring, options, counters)
         }
     }
 

@@ -1,6 +1,5 @@
-// Checks whether the running kernel offers io_uring, with the operations that the backend uses. It sets up a small ring
-// and sends one request through it. It leaves nothing behind, and must never claim a feature that the kernel did not
-// grant.
+// Checks whether the running kernel offers io_uring, with the operations that the backend uses. It sets up a ring and
+// sends one request through it. It leaves nothing behind, and must never claim a feature that the kernel did not grant.
 import CLiburing
 import Glibc
 
@@ -11,8 +10,8 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
     /// io_uring can't be used; the value gives the reason in one line.
     case unavailable(String)
 
-    /// Submission entries of the ring that is tried.
-    private static let entries: UInt32 = 8
+    /// The ring that is tried is as large as the real ones, because a kernel may count it as locked memory.
+    private static let entries: UInt32 = UInt32(UringRing.entries)
 
     /// Sets of setup flags to try, best first: newer kernels save interrupts and locks when one thread owns the ring
     /// (SINGLE_ISSUER since Linux 6.0, DEFER_TASKRUN since 6.1).
@@ -102,6 +101,7 @@ public enum UringProbe: Sendable, Hashable, CustomStringConvertible {
         case ENOSYS: "the kernel has no io_uring (Linux 5.6 or later is needed)"
         case EPERM, EACCES: "a security module, such as SELinux or AppArmor, forbids io_uring"
         case ENOMEM: "the limit on locked memory is too low for a ring (ulimit -l)"
+        case EMFILE: "the process has too many rings or open files"
         default: "io_uring_setup failed with errno \(code)"
         }
     }

@@ -126,23 +126,23 @@ struct UringRefusal: Error {
 }
 
 extension UringRing {
-    /// Calls `body` with the calling thread's ring, or nil when the thread can't have one. It is made at the first use
-    /// and freed when the thread ends.
-    static func withCurrent<Result>(_ body: (UringRing?) -> Result) -> Result {
+    /// Calls `body` with the calling thread's ring, or with the reason why the thread has none. The ring is made at the
+    /// first use and freed when the thread ends.
+    static func withCurrent<Value>(_ body: (Result<UringRing, UringRefusal>) -> Value) -> Value {
         let slot: Slot
         if let known = pthread_getspecific(key) {
             slot = Unmanaged<Slot>.fromOpaque(known).takeUnretainedValue()
         } else {
-            slot = Slot(ring: try? UringRing())
+            slot = Slot(ring: Result { () throws(UringRefusal) in try UringRing() })
             pthread_setspecific(key, Unmanaged.passRetained(slot).toOpaque())
         }
         return body(slot.ring)
     }
 
-    /// A thread's ring, or nil after a refusal, so that each thread asks only once.
+    /// A thread's ring, or the refusal, so that each thread asks only once.
     private final class Slot {
-        let ring: UringRing?
-        init(ring: UringRing?) { self.ring = ring }
+        let ring: Result<UringRing, UringRefusal>
+        init(ring: Result<UringRing, UringRefusal>) { self.ring = ring }
     }
 
     /// The process-wide key of the thread-local slot.

@@ -41,7 +41,9 @@ struct ServeCommand: AsyncParsableCommand {
         let certificates = try configuration.tls.map { try NodeCertificates($0, node: configuration.id) }
         FreedMemory.startReturning(within: configuration.memoryBytes)
         let descriptors = DescriptorLimit.raise()
-        let backend = IOBackend.ofServer(configuration.runtimeOptions.io)
+        let backend = IOBackend.ofServer(configuration.runtimeOptions.io) { reason in
+            Logger(label: "strata").warning("a thread got no ring of io_uring, and uses POSIX calls: \(reason)")
+        }
         try configuration.settleStoredData(on: backend.fileSystem)
         if let file = configuration.traceFile { try TraceFile.check(file, data: configuration.data) }
         let seed = UInt64.random(in: 0...UInt64.max)
