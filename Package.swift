@@ -197,7 +197,7 @@ let package = Package(
         part(
             "StrataClient", in: "Client", ["Records", "StrataProtocol", "UserInput", grpcTransport] + grpc + nio + tls),
         part("KafkaProtocol", in: "Protocols/Kafka", [nio[0]]),
-        part("LabInstruments", in: "LoadGen/Instruments", ["Base", "CZlib", histogram]),
+        part("LabInstruments", in: "LoadGen/Instruments", ["Base", "CZlib", "ProcessLimits", histogram]),
         part(
             "LabKit", in: "LoadGen/Reports",
             ["Base", "BuildInfo", "LabInstruments", "ProcessLimits", "Telemetry", "UserInput"], unoptimized),

@@ -7,19 +7,6 @@ import Testing
 @testable import LabKit
 
 @Suite(.shared) struct EnvironmentTests {
-    @Test func theLongestMountPointWins() {
-        let mounts = """
-            /dev/a / ext4 rw,relatime 0 0
-            /dev/b /data xfs rw 0 0
-            /dev/c /data/my\\040disk btrfs ro 0 0
-            """
-        #expect(RunEnvironment.mountPoint(of: "/home/x", mounts: mounts)?.kind == "ext4")
-        #expect(RunEnvironment.mountPoint(of: "/data", mounts: mounts)?.kind == "xfs")
-        #expect(RunEnvironment.mountPoint(of: "/database", mounts: mounts)?.kind == "ext4")
-        #expect(RunEnvironment.mountPoint(of: "/data/my disk/x", mounts: mounts)?.options == "ro")
-        #expect(RunEnvironment.mountPoint(of: "/x", mounts: "") == nil)
-    }
-
     @Test(arguments: [nil, "/no/such/checkout"]) func withoutGitTheCommitIsThatOfTheBuild(checkout: String?) {
         let environment = RunEnvironment.capture(dataFolder: "/", checkout: checkout, built: "df83b4e20000+")
         #expect(environment.commit == "df83b4e20000+" && environment.shortCommit == "df83b4e")

@@ -115,8 +115,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
     static func governor(
         _ path: String = "/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor"
     ) -> Finding {
-        let text = FileManager.default.contents(atPath: path).map { String(decoding: $0, as: UTF8.self) }
-        let word = text?.trimmingCharacters(in: .whitespacesAndNewlines)
+        let word = SystemFiles.text(path).split(whereSeparator: \.isWhitespace).first.map(String.init)
         return Finding(
             verdict: word == nil || word == "performance" ? .ok : .warning, check: "governor",
             detail: word ?? "this machine has no such setting", remedy: "cpupower frequency-set -g performance")

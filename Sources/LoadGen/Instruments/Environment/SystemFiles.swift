@@ -1,6 +1,7 @@
 // Reads the files of /proc, and logs, whose absence is no error.
 internal import Foundation
 internal import Glibc
+internal import ProcessLimits
 
 package enum SystemFiles {
     /// The unit of the processor times in /proc.
@@ -12,7 +13,5 @@ package enum SystemFiles {
     }
 
     /// Empty if the file can't be read, as when its process has ended.
-    package static func text(_ path: String) -> String {
-        String(decoding: FileManager.default.contents(atPath: path) ?? Data(), as: UTF8.self)
-    }
+    package static func text(_ path: String) -> String { kernelFile(path) ?? "" }
 }

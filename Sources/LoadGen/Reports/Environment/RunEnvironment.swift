@@ -94,16 +94,16 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
 
     /// As ``capture(dataFolder:checkout:built:)``, but starts no process: Swift and the branch stay unknown.
     package static func captureMachine(dataFolder: String, built: String? = builtCommit) -> RunEnvironment {
-        let mount = mountPoint(of: dataFolder, mounts: SystemFiles.text("/proc/self/mounts"))
+        let mount = MountTable.own.mount(holding: URL(fileURLWithPath: dataFolder).resolvingSymlinksInPath().path)
         let cpuInfo = SystemFiles.text("/proc/cpuinfo")
         var names = utsname()
         uname(&names)
         return RunEnvironment(
             host: string(names.nodename), kernel: string(names.release),
-            cpu: field("model name", in: cpuInfo) ?? unknown, vcpus: sysconf(Int32(_SC_NPROCESSORS_ONLN)),
+            cpu: processorName(in: cpuInfo), vcpus: sysconf(Int32(_SC_NPROCESSORS_ONLN)),
             memoryBytes: UInt64(max(0, sysconf(Int32(_SC_PHYS_PAGES)))) * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE)))),
             hypervisor: hypervisor(cpuInfo), fileSystem: mount?.kind ?? unknown,
-            mountOptions: mount?.options ?? unknown,
+            mountOptions: mount?.optionsText ?? unknown,
             swift: unknown, build: isDebugBuild ? "debug" : "release", commit: built ?? unknown, branch: unknown,
             dirty: false, usableProcessors: ResourceLimits.own.processors,
             memoryLimitBytes: ResourceLimits.own.memoryLimitBytes)
@@ -126,25 +126,15 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
         commit == RunEnvironment.unknown ? "nocommit" : String(commit.prefix(7))
     }
 
-    struct Mount: Hashable {
-        var folder: String
-        var kind: String
-        var options: String
-    }
-
-    /// The entry of a mount table whose folder is the longest prefix of `path`.
-    static func mountPoint(of path: String, mounts: String) -> Mount? {
-        var best: Mount?
-        for line in mounts.split(separator: "\n") {
-            let fields = line.split(separator: " ", omittingEmptySubsequences: false)
-            guard fields.count >= 4 else { continue }
-            let folder = fields[1].replacing("\\040", with: " ")
-            let holds = folder == "/" || path == folder || path.hasPrefix(folder + "/")
-            if holds, folder.utf8.count >= best?.folder.utf8.count ?? 0 {
-                best = Mount(folder: String(folder), kind: String(fields[2]), options: String(fields[3]))
-            }
+    /// On arm64, /proc/cpuinfo has only the numbers of the maker and the model.
+    static func processorName(in cpuInfo: String) -> String {
+        if let name = field("model name", in: cpuInfo) { return name }
+        guard let maker = field("CPU implementer", in: cpuInfo), let part = field("CPU part", in: cpuInfo) else {
+            return unknown
         }
-        return best
+        let servers = ["0xd0c": "N1", "0xd49": "N2", "0xd40": "V1", "0xd4f": "V2"]
+        if maker == "0x41", let model = servers[part] { return "Arm Neoverse \(model)" }
+        return "arm64, implementer \(maker), part \(part)"
     }
 
     private static func hypervisor(_ cpuInfo: String) -> String {

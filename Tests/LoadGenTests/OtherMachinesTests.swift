@@ -1,0 +1,44 @@
+// LoadGen on machines that are unlike the one that runs the tests.
+import Foundation
+import SuiteTraits
+import TestSupport
+import Testing
+
+@testable import LabCluster
+@testable import LabKit
+@testable import ProcessLimits
+
+@Suite(.shared) struct OtherMachinesTests {
+    /// Every process has this table, and it is longer than one read of the kernel.
+    @Test func aLongTableOfTheKernelIsReadToItsEnd() {
+        let text = SystemFiles.text("/proc/self/smaps")
+        #expect(text.utf8.count > 8192 && text.contains("[stack]"))
+    }
+
+    @Test func theLongestMountPointWins() {
+        let mounts = MountTable(
+            parsing: """
+                1 0 8:1 / / rw,relatime - ext4 /dev/a rw,discard
+                2 1 8:2 / /data rw - xfs /dev/b rw
+                3 2 8:3 / /data/my\\040disk ro - btrfs /dev/c ro
+                """)
+        #expect(["/home/x", "/data", "/database"].map { mounts.mount(holding: $0)?.kind } == ["ext4", "xfs", "ext4"])
+        #expect(mounts.mount(holding: "/data/my disk/x")?.optionsText == "ro")
+        #expect(mounts.mount(holding: "/home")?.optionsText == "rw,relatime,discard")
+    }
+
+    @Test func aLinkHasTheFileSystemOfItsTarget() throws {
+        let folder = try TemporaryFolder()
+        defer { withExtendedLifetime(folder) {} }
+        try FileManager.default.createSymbolicLink(atPath: folder.path + "/data", withDestinationPath: "/proc")
+        #expect(RunEnvironment.captureMachine(dataFolder: folder.path + "/data").fileSystem == "proc")
+    }
+
+    @Test(arguments: [
+        ("model name\t: Xeon\n", "Xeon"), ("CPU implementer\t: 0x41\nCPU part\t: 0xd0c\n", "Arm Neoverse N1"),
+        ("CPU implementer\t: 0x61\nCPU part\t: 0xd0c\n", "arm64, implementer 0x61, part 0xd0c"), ("", "unknown"),
+    ])
+    func aProcessorHasAName(cpuInfo: String, name: String) {
+        #expect(RunEnvironment.processorName(in: cpuInfo) == name)
+    }
+}
