@@ -41,4 +41,21 @@ import Testing
     func aProcessorHasAName(cpuInfo: String, name: String) {
         #expect(RunEnvironment.processorName(in: cpuInfo) == name)
     }
+
+    @Test func theMaskOfALargeMachineHasSeveralWords() {
+        let status = "Name:\tx\nCpus_allowed:\t00000001,00000000,80000006\nCpus_allowed_list:\t1-2,31,64\n"
+        #expect(ResourceLimits.allowedProcessors(status: status) == [1, 2, 31, 64])
+    }
+
+    @Test(arguments: [
+        ("cgroup2 cgroup2 rw", "0::/pod/run", "throttled_usec 1500000"),
+        ("cgroup cgroup rw,cpu,cpuacct", "3:cpu,cpuacct:/pod/run", "throttled_time 1500000000"),
+    ])
+    func theQuotaOfAGroupAboveCounts(mount: String, group: String, line: String) {
+        let files = [
+            "/proc/self/mountinfo": "1 0 0:1 / /groups rw - \(mount)", "/proc/self/cgroup": group,
+            "/groups/pod/cpu.stat": "nr_throttled 9\n\(line)\n", "/groups/other/cpu.stat": line,
+        ]
+        #expect(ResourceLimits.throttledSeconds { files[$0] } == 1.5)
+    }
 }

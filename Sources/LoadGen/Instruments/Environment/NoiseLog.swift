@@ -1,33 +1,31 @@
 // Records noise during a run: other programs, other guests of the host, memory pressure and changes of CPU speed.
-// Counters are read between measurements, never during one.
+// Only the processors that the run may use are judged. Counters are read between measurements, never during one.
 import Base
 internal import Glibc
+internal import ProcessLimits
 
 /// Cumulative counters of the machine.
 struct MachineCounters: Hashable, Sendable {
-    /// In seconds, over all processors.
+    /// In seconds, over the run's processors.
     var userSeconds = 0.0
     var stolenSeconds = 0.0
     var allSeconds = 0.0
     /// The time during which at least one process waited for memory.
     var memoryStallSeconds = 0.0
 
-    static func read() -> MachineCounters {
-        MachineCounters(
-            stat: SystemFiles.text("/proc/stat"), memoryPressure: SystemFiles.text("/proc/pressure/memory"),
-            ticksPerSecond: SystemFiles.ticksPerSecond)
-    }
-
     init() {}
 
     /// Parses /proc/stat and /proc/pressure/memory. Missing values count as zero.
-    init(stat: String, memoryPressure: String, ticksPerSecond: Double) {
-        // user, nice, system, idle, iowait, irq, softirq, steal; guests are in `user` already.
-        let times = stat.prefix { $0 != "\n" }.split(separator: " ").dropFirst().prefix(8).map { Double($0) ?? 0 }
-        if times.count == 8 {
-            userSeconds = (times[0] + times[1]) / ticksPerSecond
-            stolenSeconds = times[7] / ticksPerSecond
-            allSeconds = times.reduce(0, +) / ticksPerSecond
+    /// - Parameter processors: their lines count. If none has a line, the line of the whole machine counts.
+    init(stat: String, memoryPressure: String, ticksPerSecond: Double, processors: Set<Int> = []) {
+        let lines = stat.split(separator: "\n").prefix { $0.hasPrefix("cpu") }.map { $0.split(separator: " ") }
+        let usable = lines.filter { Int($0[0].dropFirst(3)).map(processors.contains) == true }
+        for line in usable.isEmpty ? Array(lines.prefix(1)) : usable where line.count > 8 {
+            // user, nice, system, idle, iowait, irq, softirq, steal; guests are in `user` already.
+            let times = line[1...8].map { Double($0) ?? 0 }
+            userSeconds += (times[0] + times[1]) / ticksPerSecond
+            stolenSeconds += times[7] / ticksPerSecond
+            allSeconds += times.reduce(0, +) / ticksPerSecond
         }
         let some = memoryPressure.prefix { $0 != "\n" }
         if let total = some.split(separator: " ").last(where: { $0.hasPrefix("total=") }) {
@@ -47,6 +45,8 @@ public struct NoiseLog: Sendable {
         var steal = 0.0
         /// The share of elapsed time in which a process waited for memory.
         var memoryStall = 0.0
+        /// The share of time in which a quota stopped the run; nil if none did.
+        var throttled: Double?
         /// The fastest of many repetitions of a fixed computation.
         var canarySeconds = 0.0
     }
@@ -64,14 +64,22 @@ public struct NoiseLog: Sendable {
 
     /// The counters at one moment.
     private struct Reading {
-        let counters: MachineCounters
+        private let stat: String = SystemFiles.text("/proc/stat")
+        private let memoryPressure: String = SystemFiles.text("/proc/pressure/memory")
+        let throttledSeconds: Double = ResourceLimits.throttledSeconds()
         let ownSeconds: Double
         let others: [Int32: ProcessFamily.Program]
         let time: UInt64
 
         init(processes: [Int32]) {
+            (ownSeconds, time) = (NoiseLog.userSeconds(of: processes), MonotonicClock.now())
             others = ProcessFamily(of: SystemFiles.processes).programs(beside: Set(processes + [getpid()]))
-            (counters, ownSeconds, time) = (.read(), NoiseLog.userSeconds(of: processes), MonotonicClock.now())
+        }
+
+        func counters(on processors: Set<Int>) -> MachineCounters {
+            MachineCounters(
+                stat: stat, memoryPressure: memoryPressure, ticksPerSecond: SystemFiles.ticksPerSecond,
+                processors: processors)
         }
     }
 
@@ -81,6 +89,8 @@ public struct NoiseLog: Sendable {
     private var sink: UInt64 = 1
 
     var readAt: UInt64 { readings[readings.count - 1].time }
+    /// The greatest share of an interval's processor time that the hypervisor gave to others.
+    package var stealMax: Double { intervals.map(\.steal).max() ?? 0 }
 
     /// Starts recording noise.
     /// - Parameter processes: the run's live children. This process and its reaped children always count as its own.
@@ -120,23 +130,31 @@ public struct NoiseLog: Sendable {
         let mean = Sample(intervals.suffix(2).map(\.canarySeconds)).mean ?? fastest
         return WindowNoise(
             otherLoad: last.otherLoad, steal: last.steal, memoryStall: last.memoryStall,
-            slowdown: fastest > 0 ? mean / fastest - 1 : nil)
+            slowdown: fastest > 0 ? mean / fastest - 1 : nil, throttled: last.throttled)
     }
 
     private mutating func record(_ name: String, since old: Reading, processes: [Int32], at now: UInt64) {
         let new = Reading(processes: processes)
+        // Running servers may be bound to other processors than LoadGen.
+        let statuses = (processes + [getpid()]).map { SystemFiles.text("/proc/\($0)/status") }
+        let usable = Set(statuses.flatMap(ResourceLimits.allowedProcessors))
+        let seconds = MonotonicClock.seconds(from: old.time, to: now)
         var interval = Self.interval(
-            name, from: old.counters, to: new.counters, own: new.ownSeconds - old.ownSeconds,
-            seen: Self.seconds(from: old.others, to: new.others),
-            seconds: MonotonicClock.seconds(from: old.time, to: now))
+            name, from: old.counters(on: usable), to: new.counters(on: usable), own: new.ownSeconds - old.ownSeconds,
+            seen: Self.seconds(from: old.others, to: new.others, on: usable), seconds: seconds)
+        let stopped = new.throttledSeconds - old.throttledSeconds
+        if stopped > 0 { interval.throttled = stopped / (stopped + seconds * Double(ResourceLimits.own.processors)) }
         interval.canarySeconds = measureSpeed()
         intervals.append(interval)
         readings = readings.suffix(Self.readingsMax - 1) + [new]
     }
 
-    /// The time that the programs which still run have used between two readings.
-    static func seconds(from old: [Int32: ProcessFamily.Program], to new: [Int32: ProcessFamily.Program]) -> Double {
-        new.reduce(0) { $0 + max(0, $1.value.seconds - (old[$1.key]?.seconds ?? 0)) }
+    /// The time that the programs which still run have used between two readings, unless they run on other processors.
+    static func seconds(
+        from old: [Int32: ProcessFamily.Program], to new: [Int32: ProcessFamily.Program], on processors: Set<Int> = []
+    ) -> Double {
+        new.filter { processors.isEmpty || $0.value.processor.map(processors.contains) != false }
+            .reduce(0) { $0 + max(0, $1.value.seconds - (old[$1.key]?.seconds ?? 0)) }
     }
 
     /// - Parameters:

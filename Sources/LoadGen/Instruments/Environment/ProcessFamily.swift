@@ -18,6 +18,8 @@ package struct ProcessFamily {
     /// The user and system time of a process.
     struct Program: Hashable, Sendable {
         var seconds: Double
+        /// Where its first thread ran last; nil if that is unknown.
+        var processor: Int?
     }
 
     /// The fields of proc(5)'s `stat` that follow the name.
@@ -73,7 +75,10 @@ package struct ProcessFamily {
             let ancestors = sequence(first: pid) { fields[$0].flatMap { Int32(exactly: $0[1]) } }
             return (UInt64(exactly: counts[6]) ?? 0) & Self.kernelThread == 0
                 && !ancestors.prefix(fields.count + 1).contains(where: own.contains)
-        }.mapValues { Program(seconds: ($0[11] + $0[12]) / SystemFiles.ticksPerSecond) }
+        }.mapValues { counts in
+            let seconds = (counts[11] + counts[12]) / SystemFiles.ticksPerSecond
+            return Program(seconds: seconds, processor: counts.count > 36 ? Int(exactly: counts[36]) : nil)
+        }
     }
 
     func descendants(of server: Int32, without others: [Int32]) -> Usage {

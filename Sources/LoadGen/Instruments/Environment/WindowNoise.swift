@@ -8,6 +8,8 @@ package struct WindowNoise: Codable, Hashable, Sendable {
     package var memoryStall: Double?
     /// How much slower the processor was than at its best in the run.
     package var slowdown: Double?
+    /// The time in which a control group's quota stopped the run's threads; nil if none did.
+    package var throttled: Double?
     /// Nil if the load does not wait for the disk, or if LoadGen does not probe it.
     package var diskStall: Double?
     /// True if Linux has no counters for the disk, so that `diskStall` includes stalls from the run's own writes.
@@ -17,10 +19,10 @@ package struct WindowNoise: Codable, Hashable, Sendable {
 
     package init(
         otherLoad: Double? = nil, steal: Double? = nil, memoryStall: Double? = nil, slowdown: Double? = nil,
-        diskStall: Double? = nil
+        diskStall: Double? = nil, throttled: Double? = nil
     ) {
         (self.otherLoad, self.steal, self.memoryStall) = (otherLoad, steal, memoryStall)
-        (self.slowdown, self.diskStall) = (slowdown, diskStall)
+        (self.slowdown, self.diskStall, self.throttled) = (slowdown, diskStall, throttled)
     }
 
     /// The worst of each kind, for a figure that rests on several windows; nil without any.
@@ -29,7 +31,7 @@ package struct WindowNoise: Codable, Hashable, Sendable {
         var worst = WindowNoise(
             otherLoad: all.compactMap(\.otherLoad).max(), steal: all.compactMap(\.steal).max(),
             memoryStall: all.compactMap(\.memoryStall).max(), slowdown: all.compactMap(\.slowdown).max(),
-            diskStall: all.compactMap(\.diskStall).max())
+            diskStall: all.compactMap(\.diskStall).max(), throttled: all.compactMap(\.throttled).max())
         worst.isDeviceUnknown = all.max { $0.diskStall ?? 0 < $1.diskStall ?? 0 }?.isDeviceUnknown
         worst.discarded = all.lazy.compactMap(\.discarded).first
         return worst
@@ -51,6 +53,9 @@ package struct NoiseLimit: Hashable, Sendable {
         check: "no_memory_pressure", flagged: 0.01, voiding: 0.1, what: "of the time a process waited for memory")
     package static let processor = NoiseLimit(
         check: "steady_processor", flagged: 0.05, voiding: 0.25, what: "slowdown of the processor was measured")
+    /// It never disturbs a figure, because a second try would meet the same quota.
+    package static let quota = NoiseLimit(
+        check: "no_throttling", flagged: 0.02, voiding: 1, what: "of the time a processor quota stopped the run")
     package static let disk = NoiseLimit(
         check: "steady_disk", flagged: 0.02, voiding: 0.05, what: "of the time the disk stalled")
 

@@ -56,6 +56,9 @@ package enum CheckTable {
             name: "steady_processor", subject: .machine(.processor, warns: false) { $0.slowdown },
             meaning: "the processor's speed varied", remedy: "measure later, or set the governor to performance"),
         Rule(
+            name: "no_throttling", subject: .machine(.quota, warns: true) { $0.throttled },
+            meaning: "a processor quota stopped the run", remedy: "raise the container's CPU limit, or use a cpuset"),
+        Rule(
             name: "steady_disk", subject: .machine(.disk, warns: true) { $0.diskStall }, meaning: "the disk stalled",
             remedy: "stop other programs that write, or use another disk"),
         Rule(name: "<row>_outcomes", subject: .rows(.loads, outcomes), remedy: "read the first error; lower the load"),
