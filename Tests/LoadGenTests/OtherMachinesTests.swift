@@ -42,6 +42,16 @@ import Testing
         #expect(RunEnvironment.processorName(in: cpuInfo) == name)
     }
 
+    @Test(
+        arguments: [
+            ("32768\t60999\n", 17_000...32_767, true), ("20000\t65535\n", 17_000...19_999, true),
+            ("1024\t30000\n", 30_001...32_767, true), ("1024\t65535\n", 17_000...32_767, false),
+            ("17010\t65535\n", 17_000...32_767, false), ("", 17_000...32_767, true),
+        ] as [(String, ClosedRange<UInt16>, Bool)])
+    func nodesGetPortsWhateverTheOutgoingRange(outgoing: String, ports: ClosedRange<UInt16>, isSafe: Bool) {
+        #expect(FreePorts.candidates(for: 9, outgoing: outgoing) == (Array(ports), isSafe))
+    }
+
     @Test func theMaskOfALargeMachineHasSeveralWords() {
         let status = "Name:\tx\nCpus_allowed:\t00000001,00000000,80000006\nCpus_allowed_list:\t1-2,31,64\n"
         #expect(ResourceLimits.allowedProcessors(status: status) == [1, 2, 31, 64])

@@ -1,42 +1,42 @@
-// Ports for the embedded nodes. They are taken from below the kernel's range for outgoing connections: a port from that
-// range could be taken by any client while its node is down, and the node could not come back.
+// Ports for the embedded nodes. They are taken from outside the kernel's range for outgoing connections, if possible: a
+// port from that range could be taken by any client while its node is down, and the node could not come back.
 import Glibc
 import LabKit
 package import LoadCore
 import Synchronization
 
 package enum FreePorts {
-    private static let lowest: UInt16 = 17_000
+    private static let range: Range<UInt16> = 17_000..<32_768
     /// The most ports that this process reserves; beyond that, the oldest reservation ends. The number is enough for
     /// the largest cluster several times over, so the oldest reservation belongs to a cluster that has ended.
     private static let reservationsMax: Int = 256
     /// The sockets that hold this process's reservations, oldest first.
     private static let reservations: Mutex<[Int32]> = Mutex([])
+    /// Prints at its first use.
+    private static let warning: Void = StandardError.write(
+        "warning: the nodes listen within net.ipv4.ip_local_port_range, so a client may take a stopped node's port\n")
 
     /// `count` different loopback ports on which nobody listens now, and which no other LoadGen has reserved.
     package static func find(_ count: Int, seed: UInt64) throws(LoadGenError) -> [UInt16] {
-        let end = min(outgoingRangeStart(), 32_768)
-        guard end > lowest, Int(end - lowest) > count * 4 else {
-            throw LoadGenError.cluster(
-                "the kernel's range of outgoing ports (net.ipv4.ip_local_port_range) leaves no ports for listeners "
-                    + "above \(lowest); raise its lower bound to 32768")
-        }
-        let span = Int(end - lowest)
-        var candidate = Int(seed % UInt64(span))
+        let (all, isSafe) = candidates(for: count, outgoing: SystemFiles.text("/proc/sys/net/ipv4/ip_local_port_range"))
+        if !isSafe { warning }
+        let start = Int(seed % UInt64(all.count))
         var ports: [UInt16] = []
-        for _ in 0..<span where ports.count < count {
-            let port = lowest + UInt16(candidate)
+        for port in all[start...] + all[..<start] where ports.count < count {
             if isFree(port), reserve(port) { ports.append(port) }
-            candidate = (candidate + 1) % span
         }
         guard ports.count == count else {
-            throw LoadGenError.cluster("fewer than \(count) free ports between \(lowest) and \(end) on 127.0.0.1")
+            throw .cluster("fewer than \(count) free ports between \(all[0]) and \(all[all.count - 1]) on 127.0.0.1")
         }
         return ports
     }
 
-    private static func outgoingRangeStart() -> UInt16 {
-        UInt16(SystemFiles.text("/proc/sys/net/ipv4/ip_local_port_range").prefix(while: \.isNumber)) ?? 32_768
+    /// The ports outside the outgoing range. If these are too few, all ports: a listener may bind within it (ip(7)).
+    /// - Parameter outgoing: the range's first and last port, as the kernel prints them.
+    static func candidates(for count: Int, outgoing: String) -> (ports: [UInt16], isSafe: Bool) {
+        let ends = outgoing.split(whereSeparator: \.isWhitespace).compactMap { UInt16($0) }
+        let safe = range.filter { ends.count != 2 || $0 < ends[0] || $0 > ends[1] }
+        return safe.count > count * 4 ? (safe, true) : (Array(range), false)
     }
 
     /// Keeps other LoadGens off a port, also before its node listens and while that is down. The reservation is a name
