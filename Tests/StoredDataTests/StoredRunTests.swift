@@ -115,7 +115,9 @@ import Testing
         #expect(try history == nil || results.text("history.ndjson") == history)
         for run in results.runs { #expect(try results.text("index.html").contains(run.run)) }
         let valid = results.runs.count(where: \.valid)
-        #expect(try results.loadGen("report", "trend") == "no change in \(valid) valid run\(valid == 1 ? "" : "s")\n")
+        let trend = try results.loadGen("report", "trend")
+        let known = valid == 0 ? "No valid run" : "Not compared: \(valid) run"
+        #expect(trend.hasPrefix("Nothing was compared.\n" + known))
     }
 
     /// Each suite is compared with that of the last release, and so with another format or with itself.

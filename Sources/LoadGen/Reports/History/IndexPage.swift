@@ -9,13 +9,15 @@ public enum IndexPage {
     private static let trendMax = 200
     /// Older changes are in `LoadGen report trend`.
     private static let changesMax = 50
+    /// Further rates are in the run's report.
+    private static let ratesMax: Int = 4
 
     /// Returns the HTML page for `entries`, which are ordered oldest first.
     public static func render(_ entries: [HistoryEntry]) -> String {
         var text =
             "<h1>Runs</h1>\n<p>\(NumberText.counted(entries.count, "run")) on record, "
         text += "\(entries.count(where: \.isValid)) of them valid. "
-        text += "Charts show valid runs only, with a line for each suite and configuration. "
+        text += "Charts show valid runs only, with a line for each load and configuration. "
         text += "A ring marks a lasting change.</p>\n"
         let changes = RunTrend.changes(entries)
         text += self.changes(changes) + trends(entries.filter(\.isValid).suffix(trendMax), changes)
@@ -30,7 +32,7 @@ public enum IndexPage {
         }
         let rows = changes.prefix(changesMax).map { change in
             var cells = change.cells.map(Page.escaped)
-            cells[0] = "<a href=\"runs/\(Page.escaped(change.entry.run))/report.html\">\(cells[0])</a>"
+            cells[0] = link(to: change.entry)
             cells[5] = "<span class=\"\(change.isBetter ? "better" : "worse")\">\(cells[5])</span>"
             return cells
         }
@@ -47,46 +49,60 @@ public enum IndexPage {
         var text = "<h2>Trends</h2>\n<div class=\"figures\">\n"
         for name in names where name != "failover.rate" {
             let isGap = name == "failover.gap_max"
+            // In CI, each run may have a new host and a new path of its server. The line's name says so.
+            let all = ComparableRuns.all(in: entries.filter { $0.value(name) != nil }, ignoring: ["host", "server"])
+            let series = Dictionary(all.flatMap { one in one.runs.map { ($0.run, one.name) } }) { first, _ in first }
             let figure = TrendFigure(
                 label: isGap ? "longest time without an answer in a failover" : "\(name.dropLast(5)), operations/s",
                 unit: isGap ? .duration : .count,
                 dots: entries.map { entry in
                     entry.value(name).map { value in
                         TrendFigure.Dot(
-                            configuration: entry.configuration, value: value,
+                            configuration: series[entry.run] ?? "", value: value,
                             title: "\(entry.run): \(Scale.label(value, isGap ? .duration : .count))",
                             isChange: changes.contains { $0.metric == name && $0.entry.run == entry.run })
                     }
                 })
-            let lines = figure.configurations.enumerated().map { index, name in
+            var lines = figure.configurations.enumerated().map { index, name in
                 "<span style=\"color: var(--c\(index + 1))\">■</span> \(Page.escaped(name))"
             }
+            if all.count > lines.count { lines.append("\(all.count - lines.count) more are not drawn") }
             text +=
                 "<figure>\(figure.drawing.inline)<figcaption>\(lines.joined(separator: " · "))</figcaption></figure>\n"
         }
         return text + "</div>\n"
     }
 
+    /// The time of a run, as a link to its page.
+    private static func link(to entry: HistoryEntry) -> String {
+        let page = entry.comparison.map { "compare/\($0)/index.html" } ?? "runs/\(entry.run)/report.html"
+        return "<a href=\"\(Page.escaped(page))\">\(WallTime(milliseconds: entry.timestamp &* 1000).iso8601.day)</a>"
+    }
+
     private static func table(_ entries: [HistoryEntry]) -> String {
-        let columns = [
-            Page.Column("started", isText: true), Page.Column("suite", isText: true),
-            Page.Column("verdict", isText: true), Page.Column("commit", isText: true, isExtra: true),
-            Page.Column("configuration", isText: true, isExtra: true), Page.Column("ingest/s"),
-            Page.Column("writes/s"), Page.Column("reads/s", isExtra: true), Page.Column("gap ms", isExtra: true),
-        ]
+        let columns = ["started", "name", "load", "verdict", "commit", "configuration", "operations/s"].enumerated().map {
+            Page.Column($1, isText: true, isExtra: [4, 5].contains($0))
+        }
         let rows = entries.suffix(rowsMax).reversed().map { entry in
-            let day = WallTime(milliseconds: entry.timestamp &* 1000).iso8601.day
-            let rates = ["ingest.rate", "kv_write.rate", "kv_read.rate"].map { name in
-                entry.value(name).map(NumberText.rate) ?? ""
-            }
+            let configuration = ["backend", "allocator", "engine", "topology"].compactMap { entry.attributes[$0] }
             return [
-                "<a href=\"runs/\(Page.escaped(entry.run))/report.html\">\(day)</a>",
-                Page.escaped(entry.attributes["suite"] ?? ""),
+                link(to: entry), Page.escaped(entry.labels?["name"] ?? ""),
+                Page.escaped(entry.labels?["load"] ?? entry.attributes["suite"] ?? ""),
                 "<span class=\"\(entry.isValid ? "better" : "worse")\">\(Page.escaped(entry.verdict))</span>",
                 Page.escaped(String((entry.attributes["git_commit"] ?? "").prefix(7))),
-                Page.escaped(entry.configuration),
-            ] + rates + [entry.value("failover.gap_max").map { NumberText.milliseconds($0) } ?? ""]
+                Page.escaped(configuration.joined(separator: " ")), Page.escaped(rates(of: entry)),
+                entry.value("failover.gap_max").map { NumberText.milliseconds($0) } ?? "",
+            ]
         }
-        return Page.table(columns, rows)
+        return Page.table(columns + [Page.Column("gap ms", isExtra: true)], rows)
+    }
+
+    /// The rate of each load. A suite has too many, so it shows its main ones.
+    private static func rates(of entry: HistoryEntry) -> String {
+        let all = entry.metrics.filter { $0.unit == "ops/s" }.map { (row: String($0.name.dropLast(5)), rate: $0.value) }
+        let loads = all.filter { part in !all.contains { ScenarioTable.isPart(part.row, of: $0.row) } }
+        let main = loads.filter { ["ingest", "kv_write", "kv_read"].contains($0.row) }
+        return (loads.count > ratesMax && !main.isEmpty ? main : loads).prefix(ratesMax)
+            .map { "\($0.row) \(NumberText.rate($0.rate))" }.joined(separator: " · ")
     }
 }

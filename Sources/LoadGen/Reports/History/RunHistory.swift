@@ -15,6 +15,8 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
         public var unit: String
         /// The measured value, in `unit`.
         public var value: Double
+        /// The name with the user's word for the load in place of the workload, or the other way round.
+        var alias: String?
     }
 
     /// Seconds since 1970 at the start of the run.
@@ -27,11 +29,13 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
     public var metrics: [Metric]
     /// `git_commit`, `branch`, `suite` and the identity labels of run.prom.
     public var attributes: [String: String]
-    /// The sorted command-line options, such as `--fault=kill`, except seed, name, results and progress; then the
+    /// The sorted command-line options, such as `--fault=kill`, except seed, name, folders and progress; then the
     /// servers' settings from the environment or a file. Nil in lines from older versions.
     public var options: [String]?
     /// The labels `load` and `name` of run.prom; nil in lines from older versions.
     var labels: [String: String]?
+    /// The id of the comparison, if the line has the medians of one of its sides.
+    var comparison: String?
 
     /// Whether the verdict is `valid`.
     public var isValid: Bool { verdict == "valid" }
@@ -49,13 +53,21 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
         options = Self.options(of: report)
         labels = ["load": report.identity.load, "name": report.identity.name].compactMapValues(\.self)
         metrics = []
+        let isOneLoad = Set(report.scenarios.compactMap(\.load)).count == 1
         // A valid run joins the trends, so it leaves out its rows that the machine disturbed.
         for result in report.scenarios where !report.valid || report.verdict(on: result.scenario).quotable {
-            metrics.append(Metric(name: result.scenario + ".rate", unit: "ops/s", value: result.operationsPerSecond))
+            // The only load of a run has its workload's name, so that a new name does not begin a new series.
+            let plain = result.load.flatMap { load in result.workload.map { $0 + result.scenario.trimmingPrefix(load) }
+            }
+            let (row, alias) = isOneLoad ? (plain ?? result.scenario, result.scenario) : (result.scenario, plain)
+            func add(_ measure: String, _ unit: String, _ value: Double) {
+                let other = alias.flatMap { $0 == row ? nil : "\($0).\(measure)" }
+                metrics.append(Metric(name: "\(row).\(measure)", unit: unit, value: value, alias: other))
+            }
+            add("rate", "ops/s", result.operationsPerSecond)
             for (clock, latency) in [("response", result.response), ("service", result.service)] {
                 for (quantile, name) in HistoryEntry.quantiles {
-                    guard let seconds = latency?.value(at: quantile) else { continue }
-                    metrics.append(Metric(name: "\(result.scenario).\(clock)_\(name)", unit: "s", value: seconds))
+                    if let seconds = latency?.value(at: quantile) { add("\(clock)_\(name)", "s", seconds) }
                 }
             }
         }
@@ -67,7 +79,7 @@ public struct HistoryEntry: Codable, Hashable, Sendable {
 
     private static func options(of report: RunReport) -> [String] {
         let options = LoadLabel.options(of: report.command.dropFirst(), suite: report.suite)
-        let ignored = ["--seed=", "--name=", "--results=", "--progress="]
+        let ignored = ["--seed=", "--name=", "--results=", "--sample=", "--progress="]
         return options.filter { option in !ignored.contains(where: option.hasPrefix) } + report.inheritedSettings
     }
 
@@ -92,11 +104,7 @@ public enum RunHistory {
     public static func read(results: String) -> [HistoryEntry] {
         guard let file = FileHandle(forReadingAtPath: path(results)) else { return [] }
         defer { try? file.close() }
-        if let end = try? file.seekToEnd(), end > UInt64(bytesMax) {
-            try? file.seek(toOffset: end - UInt64(bytesMax))
-        } else {
-            try? file.seek(toOffset: 0)
-        }
+        try? file.seek(toOffset: max((try? file.seekToEnd()) ?? 0, UInt64(bytesMax)) - UInt64(bytesMax))
         let bytes = Array((try? file.read(upToCount: bytesMax)) ?? Data())
         let lines: [ArraySlice<UInt8>] = bytes.split(separator: UInt8(ascii: "\n"))
         let entries: [HistoryEntry] = lines.suffix(entriesMax).compactMap { line in

@@ -1,5 +1,4 @@
-// Finds change points in the history of a results folder. A run is compared only with runs of the same suite, options,
-// server configuration and host. Invalid runs are ignored.
+// Finds change points in the history of a results folder, and says which runs it could compare.
 
 /// A shift in the level of a metric, and the run in which it appeared.
 public struct TrendChange: Hashable, Sendable {
@@ -13,6 +12,8 @@ public struct TrendChange: Hashable, Sendable {
     public var entry: HistoryEntry
     /// The commit of the last run at the old level.
     public var commitBefore: String
+    /// The name of the series.
+    var configuration: String
 
     /// Whether a rate rose or a time fell.
     public var isBetter: Bool { (point.ratio > 1) == (unit == "ops/s") }
@@ -32,7 +33,7 @@ public struct TrendChange: Hashable, Sendable {
     public var cells: [String] {
         let percent = NumberText.fixed((point.ratio - 1) * 100, 0)
         return [
-            WallTime(milliseconds: entry.timestamp &* 1000).iso8601.day, metric, entry.configuration,
+            WallTime(milliseconds: entry.timestamp &* 1000).iso8601.day, metric, configuration,
             text(point.before), text(point.after), (point.ratio > 1 ? "+" : "") + percent + " %", commits,
         ]
     }
@@ -42,32 +43,69 @@ public struct TrendChange: Hashable, Sendable {
 public enum RunTrend {
     /// The most runs of a series that are searched. Older ones are ignored.
     static let runsMax = 200
+    /// In fewer runs, the search may miss even a large change.
+    private static let runsMin: Int = 14
 
     /// Returns the changes in the last 200 valid runs of each series, newest first.
     ///
     /// `metric` selects the measures whose name contains it. Nil selects rates, 99th percentiles and the longest gap.
-    public static func changes(_ entries: [HistoryEntry], metric: String? = nil) -> [TrendChange] {
-        let series = Dictionary(grouping: entries.filter(\.isValid), by: \.series).values
-        let found = series.flatMap { runs in
-            let runs = runs.suffix(runsMax)
-            let names = Set(runs.flatMap { $0.metrics.map(\.name) }).filter { name in
-                metric.map(name.contains)
-                    ?? (name.hasSuffix(".rate") || name.hasSuffix("_p99") || name == "failover.gap_max")
+    package static func changes(
+        _ entries: [HistoryEntry], metric: String? = nil, ignoring ignored: [String] = []
+    ) -> [TrendChange] {
+        let found = ComparableRuns.all(in: entries, ignoring: ignored).flatMap { series in
+            measures(of: series, matching: metric).flatMap { name, measured in
+                ChangePoints.find(measured.map(\.metric.value)).map { point in
+                    TrendChange(
+                        metric: name, unit: measured[0].metric.unit, point: point, entry: measured[point.index].run,
+                        commitBefore: measured[point.index - 1].run.attributes["git_commit"] ?? "",
+                        configuration: series.name)
+                }
             }
-            return names.flatMap { changes(of: $0, in: Array(runs)) }
         }
         return found.sorted { ($1.entry.timestamp, $0.metric) < ($0.entry.timestamp, $1.metric) }
     }
 
-    private static func changes(of name: String, in runs: [HistoryEntry]) -> [TrendChange] {
-        let measured = runs.compactMap { run in
-            run.metrics.first { $0.name == name && $0.value.isFinite && $0.value > 0 }.map { (run, $0) }
+    /// The values of each selected measure, oldest first.
+    private static func measures(
+        of series: ComparableRuns, matching word: String?
+    ) -> [String: [(run: HistoryEntry, metric: HistoryEntry.Metric)]] {
+        let all = series.runs.suffix(runsMax).flatMap { run in
+            run.metrics.filter { $0.value.isFinite && $0.value > 0 }.map { (run: run, metric: $0) }
         }
-        return ChangePoints.find(measured.map(\.1.value)).map { point in
-            TrendChange(
-                metric: name, unit: measured[point.index].1.unit, point: point, entry: measured[point.index].0,
-                commitBefore: measured[point.index - 1].0.attributes["git_commit"] ?? "")
+        return Dictionary(grouping: all, by: \.metric.name).filter { name, measured in
+            guard let word else { return [".rate", "_p99", "failover.gap_max"].contains(where: name.hasSuffix) }
+            return name.contains(word) || measured.contains { $0.metric.alias?.contains(word) == true }
         }
+    }
+
+    /// The answer of `report trend`: the changes, the runs that were compared, and those that were not.
+    package static func text(_ entries: [HistoryEntry], metric: String?, ignoring ignored: [String]) -> String {
+        let found = changes(entries, metric: metric, ignoring: ignored)
+        var (lines, selected, few): ([String], [HistoryEntry], Int) = ([], [], 0)
+        for series in ComparableRuns.all(in: entries, ignoring: ignored) {
+            let counts = measures(of: series, matching: metric).mapValues(\.count)
+            let changed = found.filter { $0.configuration == series.name }.map(\.metric)
+            let compared = counts.filter { $0.value >= runsMin || changed.contains($0.key) }
+            if !counts.isEmpty { selected += series.runs }
+            if let runs = compared.values.max() {
+                lines.append("Compared \(runs) runs, in \(compared.count) of \(counts.count) measures: \(series.name)")
+            } else if !counts.isEmpty {
+                few += series.runs.count
+            }
+        }
+        let answer = lines.isEmpty ? "Nothing was compared." : "No change in what was compared."
+        if few > 0 {
+            lines.append(
+                "Not compared: \(NumberText.counted(few, "run")). A series needs \(runsMin) runs that are alike.")
+            let names = ComparableRuns.differences(among: selected).filter { !ignored.contains($0) }
+            if !names.isEmpty {
+                lines.append("The runs differ in \(names.joined(separator: ", ")). Give --ignore what does not matter.")
+            }
+        }
+        if selected.isEmpty { lines.append("No valid run has such a measure.") }
+        let invalid = entries.count { !$0.isValid }
+        if invalid > 0 { lines.append("Not valid, and left out: \(NumberText.counted(invalid, "run")).") }
+        return ([found.isEmpty ? answer : markdown(found)] + lines).map { $0 + "\n" }.joined()
     }
 
     /// The changes as a table.
@@ -75,19 +113,5 @@ public enum RunTrend {
         let rule = "|---|---|---|--:|--:|--:|---|\n"
         return "| \(TrendChange.columns.joined(separator: " | ")) |\n\(rule)"
             + changes.map { "| \($0.cells.joined(separator: " | ")) |\n" }.joined()
-    }
-}
-
-extension HistoryEntry {
-    /// The suite and the server options, except those that rarely vary.
-    var configuration: String {
-        ["suite", "backend", "allocator", "engine", "topology"].compactMap { attributes[$0] }.joined(separator: " ")
-    }
-
-    /// The key that comparable runs share.
-    var series: [String: String] {
-        var series = attributes.filter { !["git_commit", "branch"].contains($0.key) }
-        series["options"] = options?.joined(separator: " ")
-        return series
     }
 }
