@@ -81,6 +81,26 @@ import Testing
         #expect(IndexPage.render(entries).contains("shop \(NumberText.rate(20_000)) · cart 500"))
     }
 
+    @Test func eachGateAddsTheMediansOfItsSides() throws {
+        let results = FileManager.default.temporaryDirectory.appendingPathComponent(UUID().uuidString).path
+        defer { try? FileManager.default.removeItem(atPath: results) }
+        for job in 0..<2 {
+            var sides = SideHistory()
+            let samples = history(count: 6) { number, report in
+                report.command += ["--seed=\(number)", "--sample=/data/\(job)/run.json"]
+                report.scenarios[0].operationsPerSecond = [100, 50, 900, 60, 110, 1][number]
+            }
+            for (number, sample) in samples.enumerated() {
+                sides.add(sample, side: number % 2, name: ["main", "change"][number % 2])
+            }
+            try sides.write(comparison: "job\(job)", isValid: job == 0, results: results)
+        }
+        let entries = RunHistory.read(results: results)
+        #expect(entries.map { $0.value("kv_write.rate") } == [110, 110, 50, 50])
+        #expect(entries.map(\.isValid) == [true, false, true, false] && Set(entries.map(\.series)).count == 2)
+        #expect(IndexPage.render(entries).contains("href=\"compare/job1/index.html\""))
+    }
+
     @Test func theIndexDrawsAndNamesEachLoad() {
         let page = IndexPage.render(
             history(count: 4) { number, report in

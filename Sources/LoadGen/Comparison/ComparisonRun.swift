@@ -75,6 +75,7 @@ final class ComparisonRun {
     private var sides: [ComparisonReport.Side] = []
     /// The function times of each profiled run, by side. Only `compare run`, which has one measurement, takes profiles.
     private var functionTimes: [String: [[String: Double]]] = [:]
+    private(set) var history: SideHistory = SideHistory()
 
     init(_ measurements: [Measurement], length: ComparisonLength, seed: UInt64, machine: any ComparisonMachine) {
         func count(isPrimary: Bool) -> Int {
@@ -200,6 +201,7 @@ final class ComparisonRun {
         let outcome = try measurement.measure(
             side, machine.prepareRun(block: block), (seed &+ UInt64(block)) % 1_000_000_000)
         checks.add(outcome.checks, of: "\(measurement.name) on \(name)", unit: "run", side: name)
+        if let entry = outcome.entry { history.add(entry, side: side, name: name) }
         if !outcome.functionTimes.isEmpty { functionTimes[name, default: []].append(outcome.functionTimes) }
         if let known = sides.firstIndex(where: { $0.name == name }) {
             sides[known].settings.merge(outcome.settings) { first, next in

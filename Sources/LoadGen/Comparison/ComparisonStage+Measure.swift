@@ -40,12 +40,20 @@ extension ComparisonStage {
         SignalThread.start()
         let machine = try LocalMachine(data: URL(fileURLWithPath: options.folder).path)
         defer { machine.close() }
-        ComparisonRun(measurements, length: length, seed: result.seed, machine: machine).measure(into: &result)
+        let run = ComparisonRun(measurements, length: length, seed: result.seed, machine: machine)
+        run.measure(into: &result)
         // With another build or program, this process only waits; but it drives some peers itself.
         let onlyWaits = kind == .commits || kind == .programs || options.loadgen != nil
         if RunEnvironment.isDebugBuild, kind == .peers || !onlyWaits {
             let check = Check("release_build", passed: false, detail: "LoadGen was built for debug")
             result.checks = [check] + (result.checks ?? []).filter { $0.check != check.check }
+        }
+        guard options.failIfSlower != nil else { return result }
+        do {
+            let isValid = result.isValid && result.state == .complete
+            try run.history.write(comparison: result.id, isValid: isValid, results: options.results)
+        } catch {
+            result.notes.append("The sides could not be added to the history: \(error)")
         }
         return result
     }

@@ -123,6 +123,8 @@ struct SideOutcome {
     var settings: [String: String] = [:]
     /// With `--profile`: the microseconds that each function took for an operation.
     var functionTimes: [String: Double] = [:]
+    /// The run's figures for the history; nil unless it ran a workload.
+    var entry: HistoryEntry?
 }
 
 extension SideOutcome {

@@ -117,6 +117,7 @@ struct SampleCommand {
         var outcome = SideOutcome(
             figures: rows.map { $0.figure?.value(in: report, load: $0.load) }, checks: report.checks,
             unchecked: report.unchecked)
+        outcome.entry = HistoryEntry(report)
         guard subject != .run(.skiplist) else { return outcome }
         try requireAskedValues(in: report)
         outcome.settings = ComparisonReport.Side.settings(of: report, options: side.options)

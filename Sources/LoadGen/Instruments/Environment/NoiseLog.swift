@@ -89,8 +89,6 @@ public struct NoiseLog: Sendable {
     private var sink: UInt64 = 1
 
     var readAt: UInt64 { readings[readings.count - 1].time }
-    /// The greatest share of an interval's processor time that the hypervisor gave to others.
-    package var stealMax: Double { intervals.map(\.steal).max() ?? 0 }
 
     /// Starts recording noise.
     /// - Parameter processes: the run's live children. This process and its reaped children always count as its own.
