@@ -32,27 +32,35 @@ enum MonitorLine {
         command.isSimplified = verb.isSimplified
         // Each database has its own keys.
         let prefix = database == 0 ? [] : Array("db\(database):".utf8)
-        try describe(&command, verb.kind, Array(words.dropFirst()), prefix: prefix, at: time)
+        let arguments = Array(words.dropFirst())
+        if isComplete(command.name, verb.kind, arguments: arguments.count) {
+            describe(&command, verb.kind, arguments, prefix: prefix, at: time)
+        } else {
+            command.name += " that lacks an argument"
+        }
         return command
+    }
+
+    /// MONITOR also prints some commands that the server then refuses.
+    private static func isComplete(_ name: String, _ kind: OperationKind, arguments: Int) -> Bool {
+        switch name {
+        case "MSET", "MSETNX": arguments > 0 && arguments % 2 == 0
+        case "SETEX", "PSETEX", "SETRANGE": arguments >= 3
+        default: arguments >= (kind == .update && !name.hasPrefix("INCR") && !name.hasPrefix("DECR") ? 2 : 1)
+        }
     }
 
     private static func describe(
         _ command: inout TraceCommand, _ kind: OperationKind, _ words: [[UInt8]], prefix: [UInt8], at time: UInt64
-    ) throws(InputError) {
+    ) {
         func operation(_ key: Int, value: Int? = nil) -> TraceOperation {
             TraceOperation(kind, key: prefix + words[key], valueBytes: value.map { words[$0].count })
         }
-        func require(_ isMet: Bool) throws(InputError) {
-            guard isMet else { throw InputError("\(command.name) lacks an argument") }
-        }
-        try require(!words.isEmpty)
         switch command.name {
         case "MGET", "DEL", "UNLINK", "EXISTS": command.operations = words.indices.map { operation($0) }
         case "MSET", "MSETNX":
-            try require(words.count % 2 == 0)
             command.operations = stride(from: 0, to: words.count, by: 2).map { operation($0, value: $0 + 1) }
         case "SETEX", "PSETEX", "SETRANGE":
-            try require(words.count >= 3)
             var write = operation(0, value: 2)
             if command.name != "SETRANGE" {
                 write.expirySeconds = expiry(command.name == "SETEX" ? "EX" : "PX", words[1], at: time) ?? 0
@@ -61,7 +69,6 @@ enum MonitorLine {
         case "INCR", "DECR", "INCRBY", "DECRBY", "INCRBYFLOAT":
             command.operations = [TraceOperation(kind, key: prefix + words[0], valueBytes: 8)]
         case _ where kind == .update:
-            try require(words.count >= 2)
             var write = operation(0, value: 1)
             var options = words.dropFirst(2)
             while let option = options.popFirst() {

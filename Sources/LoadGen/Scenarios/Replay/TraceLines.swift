@@ -4,8 +4,8 @@ import LoadCore
 import UserInput
 
 final class TraceLines {
-    /// The longest line; a trace with a longer one is refused. MONITOR needs this many bytes to print a binary value of
-    /// 4 MiB.
+    /// The longest line; the beginning of a longer one is dropped. MONITOR needs this many bytes to print a binary
+    /// value of 4 MiB.
     static let lineBytesMax: Int = 16 << 20
     private static let chunkBytes: Int = 64 << 10
     private static let decompressors: [(magic: [UInt8], command: [String])] = [
@@ -17,6 +17,8 @@ final class TraceLines {
     private(set) var number: Int = 0
     /// Whether the file ends in the current line, without a line end.
     private(set) var isUnfinished: Bool = false
+    /// Whether the current line is too long, so that only its end is given.
+    private(set) var isTooLong: Bool = false
     private let path: String
     private let descriptor: Int32
     private let decompressor: (name: String, process: ChildProcess)?
@@ -57,14 +59,21 @@ final class TraceLines {
     /// - Returns: nil at the end of the file.
     func next<Value>(_ body: (UnsafeRawBufferPointer) -> Value) throws(LoadGenError) -> Value? {
         var searched = 0
+        isTooLong = false
         while true {
             let end = find(from: position + searched)
             if end == nil, !isAtEnd {
+                if buffer.count - position > Self.lineBytesMax {
+                    guard number > 0 else {
+                        throw .usage("\(path):1: this line has over 16 MiB; is it the right file?")
+                    }
+                    (position, isTooLong) = (buffer.count, true)
+                }
                 searched = lineEnd == nil ? 0 : buffer.count - position
                 try fill()
                 continue
             }
-            guard position < buffer.count else { return nil }
+            guard position < buffer.count || isTooLong else { return nil }
             var line = position..<(end ?? buffer.count)
             (position, number, isUnfinished) = (min(line.upperBound + 1, buffer.count), number + 1, end == nil)
             while !line.isEmpty, buffer[line.upperBound - 1] == 13 { line = line.dropLast() }
@@ -87,9 +96,6 @@ final class TraceLines {
     private func fill() throws(LoadGenError) {
         buffer.removeFirst(position)
         position = 0
-        guard buffer.count <= Self.lineBytesMax else {
-            throw .usage("\(path):\(number + 1): this line has more than 16 MiB; is it the right file?")
-        }
         var chunk = [UInt8](repeating: 0, count: Self.chunkBytes)
         var count = read(descriptor, &chunk, Self.chunkBytes)
         while count < 0, errno == EINTR { count = read(descriptor, &chunk, Self.chunkBytes) }

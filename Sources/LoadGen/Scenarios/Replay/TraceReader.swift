@@ -62,6 +62,10 @@ final class TraceReader {
     }
 
     private func command(_ line: UnsafeRawBufferPointer) throws(InputError) -> TraceCommand? {
+        if lines.isTooLong {
+            Self.count("a line of over 16 MiB", in: &findings.skipped)
+            return nil
+        }
         guard let first = line.first(where: { $0 != 32 && $0 != 9 }) else { return nil }
         if table == nil, findings.format != .monitor {
             // Excel names its separator in a first line.
