@@ -21,6 +21,27 @@ import Testing
         return try file.plan().summary().sentences.joined(separator: " ")
     }
 
+    @Test func aKeyIsPreloadedWithTheSizeThatTheTraceShowsLater() throws {
+        let file = try monitor(["GET a", "GET b", "DEL a", "SET a 12345", "SET a 1"])
+        let servers = try SimulatedServers()
+        try TraceReplay(file.plan(), codec: KeyValueCodec(seed: 3, valueBytes: 32))
+            .preload(by: servers.route, live: LiveCounters())
+        #expect(servers.requests.map { $0.words[2].count } == [5, 32])
+        #expect(try sentences(file).contains("Preloaded keys whose size is guessed, from --value-size: 1."))
+        let table = try TraceFile("0,set,a\n0,set,a,9\n0,get,b,7\n")
+        #expect(try sentences(table).contains("writes them: 1. The times") && sentences(table).hasSuffix("-size: 1."))
+    }
+
+    @Test func anExpiryJoinsItsWriteAndSplitCommandsAreNamed() throws {
+        let file = try monitor([
+            "MSET a 1 b 22", "EXPIRE a 60", "PEXPIRE b 1500", "MGET a b", "EXPIRE a 5", "EXPIRE c 5", "MGET a",
+        ])
+        #expect(try file.operations().prefix(2) == ["0 update a 1 60.0", "0 update b 2 1.5"])
+        let said = try sentences(file)
+        #expect(said.hasPrefix("Not replayed: EXPIRE ×2. Split into one request for each key: MGET ×1, MSET ×1."))
+        #expect(said.contains("TTL of the write before them: 2."))
+    }
+
     @Test func aCommandThatTheServerRefusedIsLeftOut() throws {
         let file = try monitor(["MSET a 1 b", "INCR n", "SETEX c 9", "GET a"])
         #expect(try file.operations() == ["1 update n 8 0.0", "3 read a -1 0.0"])

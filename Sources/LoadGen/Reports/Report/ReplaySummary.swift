@@ -20,15 +20,17 @@ package struct ReplaySummary: Codable, Hashable, Sendable {
     package var skipped: [Command]
     /// Commands that were sent as plain reads, writes or deletions.
     package var simplified: [Command]
+    /// Commands on several keys, which were sent as one request for each key; nil in runs of older versions.
+    package var split: [Command]?
     /// Further differences, each as a message.
     package var notes: [String]
 
     package init(
         format: String, speed: Double?, operations: UInt64, preloadedKeys: UInt64, skipped: [Command],
-        simplified: [Command], notes: [String]
+        simplified: [Command], split: [Command], notes: [String]
     ) {
         (self.format, self.speed, self.operations, self.preloadedKeys) = (format, speed, operations, preloadedKeys)
-        (self.skipped, self.simplified, self.notes) = (skipped, simplified, notes)
+        (self.skipped, self.simplified, self.split, self.notes) = (skipped, simplified, split, notes)
     }
 
     /// All differences, as sentences.
@@ -39,6 +41,7 @@ package struct ReplaySummary: Codable, Hashable, Sendable {
         }
         let preloaded = "Keys that were preloaded, because the trace reads them before it writes them: "
         return list("Not replayed", skipped) + list("Sent as plain reads, writes or deletions", simplified)
+            + list("Split into one request for each key", split ?? [])
             + (preloadedKeys > 0 ? [preloaded + NumberText.grouped(preloadedKeys) + "."] : []) + notes
     }
 }

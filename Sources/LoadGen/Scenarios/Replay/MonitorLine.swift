@@ -6,6 +6,10 @@ enum MonitorLine {
     private static let quote: UInt8 = UInt8(ascii: "\"")
     private static let space: UInt8 = UInt8(ascii: " ")
     private static let escapes: [UInt8: UInt8] = [110: 10, 114: 13, 116: 9, 97: 7, 98: 8]
+    /// The option of SET that means the same as each command.
+    private static let expiryOptions: [String: String] = [
+        "EXPIRE": "EX", "PEXPIRE": "PX", "EXPIREAT": "EXAT", "PEXPIREAT": "PXAT",
+    ]
 
     /// Whether a line looks like one of MONITOR.
     static func isOne(_ line: UnsafeRawBufferPointer) -> Bool {
@@ -28,10 +32,14 @@ enum MonitorLine {
         let words = try words(line[origin.endIndex...])
         guard let first = words.first else { throw InputError("there is no command in quotes after the time") }
         var command = TraceCommand(time: time, name: TraceCommand.name(first) ?? "other")
-        guard let verb = TraceCommand.verbs[command.name] else { return command }
-        command.isSimplified = verb.isSimplified
         // Each database has its own keys.
         let prefix = database == 0 ? [] : Array("db\(database):".utf8)
+        if words.count == 3, let seconds = expiry(expiryOptions[command.name], words[2], at: time) {
+            command.expiry = TraceOperation(.update, key: prefix + words[1])
+            command.expiry?.expirySeconds = seconds
+        }
+        guard let verb = TraceCommand.verbs[command.name] else { return command }
+        command.isSimplified = verb.isSimplified
         let arguments = Array(words.dropFirst())
         if isComplete(command.name, verb.kind, arguments: arguments.count) {
             describe(&command, verb.kind, arguments, prefix: prefix, at: time)

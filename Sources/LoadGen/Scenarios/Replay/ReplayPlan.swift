@@ -150,10 +150,13 @@ struct ReplayPlan: Hashable, Sendable {
         if survey.hasWholeSeconds, speed != nil {
             notes.append("The times are whole seconds, so each second's operations are spread evenly over it.")
         }
-        if findings.disordered > 0 {
-            let count = NumberText.grouped(findings.disordered)
-            notes.append("Lines that are out of time order, and are replayed in file order: \(count).")
-        }
+        let counted = [
+            ("Preloaded keys whose size is guessed, from --value-size", preloads ? survey.unsizedKeys : 0),
+            ("Writes whose size is guessed, from --value-size", survey.unsizedWrites),
+            ("Expiry commands that are sent as the TTL of the write before them", findings.mergedExpiries),
+            ("Lines that are out of time order, and are replayed in file order", findings.disordered),
+        ]
+        notes += counted.filter { $1 > 0 }.map { "\($0): \(NumberText.grouped($1))." }
         if let line = findings.unfinishedLine { notes.append("Line \(line) is cut off, and is left out.") }
         if !findings.ignoredColumns.isEmpty {
             let names = findings.ignoredColumns.prefix(10).map(TypedValue.quoted).joined(separator: ", ")
@@ -164,6 +167,7 @@ struct ReplayPlan: Hashable, Sendable {
         }
         return ReplaySummary(
             format: findings.format.rawValue, speed: speed, operations: survey.operations, preloadedKeys: preloadedKeys,
-            skipped: commands(findings.skipped), simplified: commands(findings.simplified), notes: notes + more)
+            skipped: commands(findings.skipped), simplified: commands(findings.simplified),
+            split: commands(findings.split), notes: notes + more)
     }
 }

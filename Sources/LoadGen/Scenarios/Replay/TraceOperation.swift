@@ -44,6 +44,8 @@ struct TraceCommand: Hashable {
     var operations: [TraceOperation] = []
     /// Its operations leave out a condition, or a part of its effect.
     var isSimplified: Bool = false
+    /// The key and the time of an `EXPIRE`, which is replayed only as a part of a write.
+    var expiry: TraceOperation?
 
     /// The commands of Redis and memcached, and the usual words of other tools.
     static let verbs: [String: (kind: OperationKind, isSimplified: Bool)] = {

@@ -15,6 +15,10 @@ final class TraceReader {
         var commands: UInt64 = 0
         var skipped: [String: UInt64] = [:]
         var simplified: [String: UInt64] = [:]
+        /// Commands on several keys.
+        var split: [String: UInt64] = [:]
+        /// `EXPIRE`s that became the TTL of a write.
+        var mergedExpiries: UInt64 = 0
         /// Commands with an earlier time than one before them. They get that one's time.
         var disordered: UInt64 = 0
         var ignoredColumns: [String] = []
@@ -30,6 +34,8 @@ final class TraceReader {
     private static let disorderNanosecondsMax: UInt64 = 10_000_000_000
     /// The most command names that are counted separately. Further names are counted as `other`.
     private static let namesMax: Int = 32
+    /// MONITOR is read this many operations ahead, so that an `EXPIRE` can still change the write before it.
+    private static let expiryDistance: Int = 1024
 
     private(set) var findings: Findings = Findings()
     private let path: String
@@ -47,10 +53,10 @@ final class TraceReader {
     /// Nil at the end.
     /// - Throws: a usage error that begins with the path and the number of a bad line.
     func next() throws(LoadGenError) -> TraceOperation? {
-        while pending.isEmpty, !findings.isCut {
+        while pending.count < (findings.format == .monitor ? Self.expiryDistance : 1), !findings.isCut {
             let parsed = try lines.next { line in Result { () throws(InputError) in try command(line) } }
             switch parsed {
-            case nil: return nil
+            case nil: return pending.popFirst()
             case .success(let command)?: if let command { try add(command) }
             case .failure(let error)?:
                 // A recording often ends in the middle of a line.
@@ -99,6 +105,13 @@ final class TraceReader {
         findings.commands += 1
         findings.hasTimes = command.time != nil
         if time < before { findings.disordered += 1 }
+        if let expiry = command.expiry, let place = pending.lastIndex(where: { $0.hash == expiry.hash }),
+            pending[place].kind == .update
+        {
+            let passed = (latest - first - pending[place].nanoseconds) / TraceSurvey.second
+            pending[place].expirySeconds = expiry.expirySeconds + Double(passed)
+            return findings.mergedExpiries += 1
+        }
         var operations = command.operations
         guard !operations.isEmpty else { return Self.count(command.name, in: &findings.skipped) }
         for index in operations.indices {
@@ -111,7 +124,8 @@ final class TraceReader {
             operations[index].nanoseconds = latest - first
         }
         if command.isSimplified { Self.count(command.name, in: &findings.simplified) }
-        pending = operations[...]
+        if operations.count > 1 { Self.count(command.name, in: &findings.split) }
+        pending += operations
     }
 
     private static func count(_ name: String, in counts: inout [String: UInt64]) {

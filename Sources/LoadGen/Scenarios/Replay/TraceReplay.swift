@@ -45,7 +45,10 @@ final class TraceReplay {
             while let operation = try reader.next() {
                 try Interruption.check()
                 self.preloaded += 1
-                if seen.isFirstUse(operation), operation.kind == .read { return operation.turned(into: .update) }
+                guard seen.isFirstUse(operation), operation.kind == .read else { continue }
+                var write = operation.turned(into: .update)
+                write.valueBytes = write.valueBytes ?? self.plan.survey.laterSizes[write.hash]
+                return write
             }
             return nil
         }

@@ -1,5 +1,5 @@
 // A first pass over a trace, before anything starts. It finds bad lines, and learns what a replay must know in advance.
-// It keeps nothing for each line or key.
+// Its memory is bounded.
 import LabKit
 import LoadCore
 
@@ -8,12 +8,19 @@ struct TraceSurvey: Hashable, Sendable {
     /// operations, it uses the survey's count.
     static let lookAhead: Int = 4096
     static let second: UInt64 = 1_000_000_000
+    /// The most preloaded keys whose size is looked for in later lines. Further ones get a guessed size.
+    private static let soughtKeysMax: Int = 500_000
 
     private(set) var findings: TraceReader.Findings = TraceReader.Findings()
     /// By the raw value of their kind.
     private(set) var counts: [UInt64] = OperationKind.allCases.map { _ in 0 }
     /// Keys that are read before they are written.
     private(set) var unwrittenKeys: UInt64 = 0
+    /// The first size that a later line shows, for such keys whose first read has none; by their hash.
+    private(set) var laterSizes: [UInt64: Int] = [:]
+    /// The unwritten keys, and the writes, for which the trace shows no size.
+    private(set) var unsizedKeys: UInt64 = 0
+    private(set) var unsizedWrites: UInt64 = 0
     /// The number of different keys. It may be slightly too low.
     private(set) var keys: UInt64 = 0
     private(set) var hasExpiry: Bool = false
@@ -30,7 +37,7 @@ struct TraceSurvey: Hashable, Sendable {
     ///   - operationsMax: ends the survey early, for a quick check of the file.
     init(path: String, limit: UInt64, operationsMax: UInt64 = .max) throws(LoadGenError) {
         let reader = try TraceReader(path: path, limit: limit)
-        var seen = KeyFilter()
+        var (seen, sought) = (KeyFilter(), Set<UInt64>())
         var (last, inSecond): (UInt64, Int) = (0, 0)
         while operations < operationsMax, let operation = try reader.next() {
             operations += 1
@@ -38,7 +45,15 @@ struct TraceSurvey: Hashable, Sendable {
             if seen.isFirstUse(operation) {
                 keys += 1
                 if operation.kind == .read { unwrittenKeys += 1 }
+                if operation.kind == .read, operation.valueBytes == nil {
+                    unsizedKeys += 1
+                    if sought.count + laterSizes.count < Self.soughtKeysMax { sought.insert(operation.hash) }
+                }
+            } else if let size = operation.valueBytes, sought.remove(operation.hash) != nil {
+                laterSizes[operation.hash] = size
+                unsizedKeys -= 1
             }
+            if operation.kind == .update, operation.valueBytes == nil { unsizedWrites += 1 }
             hasExpiry = hasExpiry || (operation.kind == .update && operation.expirySeconds > 0)
             hasWholeSeconds = hasWholeSeconds && operation.nanoseconds % Self.second == 0
             inSecond = operation.nanoseconds == last ? inSecond + 1 : 1
