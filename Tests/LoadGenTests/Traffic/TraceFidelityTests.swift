@@ -42,6 +42,26 @@ import Testing
         #expect(said.contains("TTL of the write before them: 2."))
     }
 
+    @Test(arguments: [
+        ("46053.5", "46053.50078125", "serial dates"),
+        ("1/31/2026 12:00:01", "", ":2: '1/31/2026 12:00:01' is not a date"),
+        ("31.01.2026 12:00", "", "format the column as"), ("12:00:01", "", "format the column as"),
+        ("9:00:01 PM", "", "format the column as"),
+    ])
+    func aSpreadsheetsTimesAreRefusedWithTheCause(first: String, second: String, cause: String) throws {
+        let file = try TraceFile("time,op,key\n\(first),get,a\n\(second),get,a\n")
+        #expect(#expect(throws: LoadGenError.self) { try file.plan() }?.description.contains(cause) == true)
+    }
+
+    @Test(arguments: [
+        ("time_days", "46053.5", "46053.50078125"), ("time_s", "46053.5", "46121"), ("time", "46053.5", "46121"),
+        ("time", "2026-01-31 12:00:00.000", "2026-01-31 12:01:07.500"),
+    ])
+    func theAdviceForTimesWorks(column: String, first: String, second: String) throws {
+        let file = try TraceFile("\(column),op,key\n\(first),get,a\n\(second),get,a\n")
+        #expect(try file.operations().last == "67500 read a -1 0.0")
+    }
+
     @Test func aCommandThatTheServerRefusedIsLeftOut() throws {
         let file = try monitor(["MSET a 1 b", "INCR n", "SETEX c 9", "GET a"])
         #expect(try file.operations() == ["1 update n 8 0.0", "3 read a -1 0.0"])

@@ -12,6 +12,8 @@ final class TraceReader {
     struct Findings: Hashable, Sendable {
         var format: Format = .csv
         var hasTimes: Bool = true
+        /// The first time looks like a serial date, and the header names no unit.
+        var mayCountDays: Bool = false
         var commands: UInt64 = 0
         var skipped: [String: UInt64] = [:]
         var simplified: [String: UInt64] = [:]
@@ -104,6 +106,7 @@ final class TraceReader {
         guard latest - first < limit else { return findings.isCut = true }
         findings.commands += 1
         findings.hasTimes = command.time != nil
+        findings.mayCountDays = table?.mayCountDays == true
         if time < before { findings.disordered += 1 }
         if let expiry = command.expiry, let place = pending.lastIndex(where: { $0.hash == expiry.hash }),
             pending[place].kind == .update

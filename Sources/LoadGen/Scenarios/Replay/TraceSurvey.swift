@@ -73,6 +73,13 @@ struct TraceSurvey: Hashable, Sendable {
             throw .usage(
                 "\(path) has no read, write or deletion of a key" + (names.isEmpty ? "" : ", only \(names)"))
         }
+        // As days, such times span less than a month. As seconds, they are a very short trace.
+        let isShort = !findings.isCut && operations < operationsMax && last < 31 * Self.second
+        guard !(findings.mayCountDays && isShort && !hasWholeSeconds) else {
+            throw .usage(
+                "\(path): the times may be a spreadsheet's serial dates, which count days; name their column "
+                    + "'time_days' in a header, or 'time_s' if they are seconds")
+        }
         guard findings.disordered <= findings.commands / 2 else {
             throw .usage("\(path): most times are earlier than one before them; sort the trace by time")
         }

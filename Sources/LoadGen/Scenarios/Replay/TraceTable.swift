@@ -11,7 +11,11 @@ struct TraceTable {
         "time": .time, "op": .operation, "key": .key, "size": .size, "value": .value, "ttl": .ttl,
     ]
     /// The names of a time column that state its unit, with the nanoseconds of that unit.
-    private static let units: [String: UInt64] = ["time_ms": 1_000_000, "time_us": 1000, "time_ns": 1]
+    private static let units: [String: UInt64] = [
+        "time_days": 86_400_000_000_000, "time_s": 1_000_000_000, "time_ms": 1_000_000, "time_us": 1000, "time_ns": 1,
+    ]
+    /// The years 2000 to 2099 as a spreadsheet's serial numbers, which count days.
+    private static let serialDates: Range<UInt64> = 36_526..<73_051
     private static let twitter: [Column: Int] = [.time: 0, .key: 1, .keySize: 2, .size: 3, .operation: 5, .ttl: 6]
     private static let plain: [Column: Int] = [.time: 0, .operation: 1, .key: 2, .size: 3, .ttl: 4]
     private static let quote: UInt8 = UInt8(ascii: "\"")
@@ -25,6 +29,8 @@ struct TraceTable {
     private var width: Int
     /// Nil until the header or the first time has shown it.
     private var unitNanoseconds: UInt64?
+    /// The times are read as seconds, but the first one may be a serial date.
+    private(set) var mayCountDays: Bool = false
 
     /// In Twitter's traces, a read of size 0 was a miss.
     var isTwitter: Bool { places[.keySize] != nil }
@@ -155,6 +161,7 @@ struct TraceTable {
             // As seconds since 1970, such a time would be thousands of years away.
             let limits: [UInt64] = [100_000_000_000, 100_000_000_000_000, 100_000_000_000_000_000]
             unitNanoseconds = [1_000_000_000, 1_000_000, 1000, 1][limits.count { first >= $0 }]
+            mayCountDays = Self.serialDates.contains(first)
         }
         let unit = unitNanoseconds ?? 1_000_000_000
         if let time = TraceCommand.number(field, times: unit, point: point) { return time }
@@ -162,6 +169,8 @@ struct TraceTable {
         if let number = Double(text) {
             // Programs write small times as 1e-05. A spreadsheet's 1.7E+09 has lost its digits.
             if (0..<1e6).contains(number) { return UInt64((number * Double(unit)).rounded()) }
+        } else if field.prefix(3).contains(where: ":./-".utf8.contains), field.contains(UInt8(ascii: ":")) {
+            throw Self.wrong(field, "a date that begins with its year; format the column as yyyy-mm-dd hh:mm:ss.000")
         } else if field.dropFirst().contains(UInt8(ascii: "-")) || field.contains(UInt8(ascii: "/")) {
             let milliseconds = try TypedValue.timestamp(text)
             if (0..<Int64.max / 1_000_000).contains(milliseconds) { return UInt64(milliseconds) * 1_000_000 }
