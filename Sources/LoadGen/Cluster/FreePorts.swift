@@ -23,7 +23,7 @@ package enum FreePorts {
         let start = Int(seed % UInt64(all.count))
         var ports: [UInt16] = []
         for port in all[start...] + all[..<start] where ports.count < count {
-            if isFree(port), reserve(port) { ports.append(port) }
+            if try isFree(port), reserve(port) { ports.append(port) }
         }
         guard ports.count == count else {
             throw .cluster("fewer than \(count) free ports between \(all[0]) and \(all[all.count - 1]) on 127.0.0.1")
@@ -66,18 +66,9 @@ package enum FreePorts {
         return true
     }
 
-    private static func isFree(_ port: UInt16) -> Bool {
-        let socket = Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard socket >= 0 else { return false }
-        defer { close(socket) }
-        var target = sockaddr_in()
-        target.sin_family = sa_family_t(AF_INET)
-        target.sin_port = port.bigEndian
-        target.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-        return withUnsafePointer(to: &target) {
-            $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(socket, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0
-            }
-        }
+    private static func isFree(_ port: UInt16) throws(LoadGenError) -> Bool {
+        let listener = try SocketAddress(host: "127.0.0.1", port: port).listen()
+        if listener >= 0 { close(listener) }
+        return listener >= 0
     }
 }

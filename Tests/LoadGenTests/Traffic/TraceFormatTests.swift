@@ -105,7 +105,7 @@ struct TraceFile {
         #expect(try file.operations(duration: 0.5).count == 2)
     }
 
-    @Test func aSecondWithMoreThanTheLookAheadIsSpreadToo() throws {
+    @Test func aFullSecondIsSpreadToo() throws {
         let text = String(repeating: "0,get,k\n", count: 5000) + "1,get,k\n1,get,k\n"
         let times = try TraceFile(text).operations().map { $0.prefix { $0 != " " } }
         #expect([times[2500], times[4999], times[5000], times[5001]] == ["500", "999", "1000", "1500"])

@@ -146,11 +146,7 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
 
     private static func swiftVersion() -> String {
         let output = CommandCapture.run(["swift", "--version"])?.text ?? ""
-        let words = output.split { $0 == " " || $0 == "\n" }
-        if let at = words.firstIndex(of: "version"), at + 1 < words.count {
-            return String(words[at + 1])
-        }
-        return unknown
+        return output.firstMatch(of: /\bversion (\S+)/).map { String($0.1) } ?? unknown
     }
 
     static func field(_ name: String, in text: String) -> String? {

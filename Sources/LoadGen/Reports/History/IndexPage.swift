@@ -49,22 +49,22 @@ public enum IndexPage {
         var text = "<h2>Trends</h2>\n<div class=\"figures\">\n"
         for name in names where name != "failover.rate" {
             let isGap = name == "failover.gap_max"
+            let unit: Scale.Unit = isGap ? .duration : .count
             // In CI, each run may have a new host and a new path of its server. The line's name says so.
             let all = ComparableRuns.all(in: entries.filter { $0.value(name) != nil }, ignoring: ["host", "server"])
-            let series = Dictionary(all.flatMap { one in one.runs.map { ($0.run, one.name) } }) { first, _ in first }
+            let shown = all.sorted { $0.runs.count > $1.runs.count }.prefix(TrendFigure.linesMax)
+            func dot(_ entry: HistoryEntry) -> TrendFigure.Dot {
+                let value = entry.value(name) ?? 0
+                return TrendFigure.Dot(
+                    place: entries.firstIndex { $0.run == entry.run } ?? 0, value: value,
+                    title: "\(entry.run): \(Scale.label(value, unit))",
+                    isChange: changes.contains { $0.metric == name && $0.entry.run == entry.run })
+            }
             let figure = TrendFigure(
                 label: isGap ? "longest time without an answer in a failover" : "\(name.dropLast(5)), operations/s",
-                unit: isGap ? .duration : .count,
-                dots: entries.map { entry in
-                    entry.value(name).map { value in
-                        TrendFigure.Dot(
-                            configuration: series[entry.run] ?? "", value: value,
-                            title: "\(entry.run): \(Scale.label(value, isGap ? .duration : .count))",
-                            isChange: changes.contains { $0.metric == name && $0.entry.run == entry.run })
-                    }
-                })
-            var lines = figure.configurations.enumerated().map { index, name in
-                "<span style=\"color: var(--c\(index + 1))\">■</span> \(Page.escaped(name))"
+                unit: unit, runs: entries.count, lines: shown.map { $0.runs.map(dot) })
+            var lines = shown.enumerated().map { index, series in
+                "<span style=\"color: var(--c\(index + 1))\">■</span> \(Page.escaped(series.name))"
             }
             if all.count > lines.count { lines.append("\(all.count - lines.count) more are not drawn") }
             text +=
@@ -80,7 +80,8 @@ public enum IndexPage {
     }
 
     private static func table(_ entries: [HistoryEntry]) -> String {
-        let columns = ["started", "name", "load", "verdict", "commit", "configuration", "operations/s"].enumerated().map {
+        let columns = ["started", "name", "load", "verdict", "commit", "configuration", "operations/s"].enumerated().map
+        {
             Page.Column($1, isText: true, isExtra: [4, 5].contains($0))
         }
         let rows = entries.suffix(rowsMax).reversed().map { entry in

@@ -8,36 +8,21 @@ import Synchronization
 struct TraceTimes {
     private let reader: TraceReader
     private let survey: TraceSurvey
-    private var ahead: ArraySlice<TraceOperation> = []
-    /// The current second, its operations, and how many of them have been returned.
-    private var second: (start: UInt64, count: Int, passed: Int)?
+    /// The current second, and how many of its operations have been returned.
+    private var second: (start: UInt64, passed: Int) = (0, 0)
 
     init(_ reader: TraceReader, _ survey: TraceSurvey) { (self.reader, self.survey) = (reader, survey) }
 
     /// Nil at the end of what was surveyed.
     mutating func next() throws(LoadGenError) -> TraceOperation? {
-        guard var operation = ahead.isEmpty ? try reader.next() : ahead.removeFirst() else { return nil }
+        guard var operation = try reader.next() else { return nil }
         if survey.hasWholeSeconds {
-            let start = operation.nanoseconds
-            var current = second ?? (start, 0, 0)
-            if current.start != start || current.count == 0 {
-                current = (start, try countSecond(at: start), 0)
-            }
-            let share = Double(min(current.passed, current.count - 1)) / Double(current.count)
-            operation.nanoseconds += UInt64((share * 1e9).rounded())
-            second = (start, current.count, current.passed + 1)
+            if second.start != operation.nanoseconds { second = (operation.nanoseconds, 0) }
+            let count = survey.operationsBySecond[second.start] ?? 1
+            operation.nanoseconds += UInt64((Double(min(second.passed, count - 1)) / Double(count) * 1e9).rounded())
+            second.passed += 1
         }
         return operation.nanoseconds < survey.nanoseconds ? operation : nil
-    }
-
-    /// Reads until the next second. The second's first operation has been taken.
-    private mutating func countSecond(at start: UInt64) throws(LoadGenError) -> Int {
-        if let count = survey.fullSeconds[start] { return count }
-        while ahead.count < TraceSurvey.lookAhead, let operation = try reader.next() {
-            ahead.append(operation)
-            if operation.nanoseconds != start { return ahead.count }
-        }
-        return ahead.count + 1
     }
 }
 

@@ -1,12 +1,9 @@
 // A first pass over a trace, before anything starts. It finds bad lines, and learns what a replay must know in advance.
-// Its memory is bounded.
+// It keeps a count for each second at most, and nothing for each line.
 import LabKit
 import LoadCore
 
 struct TraceSurvey: Hashable, Sendable {
-    /// A replay reads this many operations ahead to count the operations of one second. For seconds with more
-    /// operations, it uses the survey's count.
-    static let lookAhead: Int = 4096
     static let second: UInt64 = 1_000_000_000
     /// The most preloaded keys whose size is looked for in later lines. Further ones get a guessed size.
     private static let soughtKeysMax: Int = 500_000
@@ -26,8 +23,8 @@ struct TraceSurvey: Hashable, Sendable {
     private(set) var hasExpiry: Bool = false
     /// All times are whole seconds, so a replay spreads each second's operations over it.
     private(set) var hasWholeSeconds: Bool = true
-    /// The operations of each second that has more than `lookAhead`.
-    private(set) var fullSeconds: [UInt64: Int] = [:]
+    /// For such times: the operations of each second that has several.
+    private(set) var operationsBySecond: [UInt64: Int] = [:]
     /// From the first command until after the last operation.
     private(set) var nanoseconds: UInt64 = 0
     private(set) var operations: UInt64 = 0
@@ -58,7 +55,7 @@ struct TraceSurvey: Hashable, Sendable {
             hasWholeSeconds = hasWholeSeconds && operation.nanoseconds % Self.second == 0
             inSecond = operation.nanoseconds == last ? inSecond + 1 : 1
             last = operation.nanoseconds
-            if hasWholeSeconds, inSecond > Self.lookAhead { fullSeconds[last] = inSecond }
+            if hasWholeSeconds, inSecond > 1 { operationsBySecond[last] = inSecond }
         }
         findings = reader.findings
         hasWholeSeconds = hasWholeSeconds && findings.format != .monitor

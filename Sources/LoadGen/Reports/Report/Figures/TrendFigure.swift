@@ -5,12 +5,13 @@
 struct TrendFigure: Sendable {
     private static let left = 52.0
     private static let right = 470.0
-    private static let configurationsMax = 6
+    /// There are no more colours.
+    static let linesMax: Int = 6
 
     /// The value of one run.
     struct Dot: Sendable {
-        /// Runs of one configuration share a line.
-        var configuration: String
+        /// The run's place among all runs, from 0.
+        var place: Int
         /// The measured value.
         var value: Double
         /// The dot's tooltip.
@@ -21,27 +22,21 @@ struct TrendFigure: Sendable {
 
     let label: String
     let unit: Scale.Unit
-    /// One dot for each run, oldest first; nil if the run lacks the measure.
-    let dots: [Dot?]
-
-    /// The configurations that have a line of their own, the most frequent first.
-    var configurations: [String] {
-        let counts = Dictionary(grouping: dots.compactMap(\.self), by: \.configuration).mapValues(\.count)
-        return counts.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.prefix(Self.configurationsMax).map(\.key)
-    }
+    /// The number of all runs, with or without this measure.
+    let runs: Int
+    /// The dots of each configuration, oldest first.
+    let lines: [[Dot]]
 
     /// The rendered figure.
     var drawing: Drawing {
         var drawing = Drawing(width: 480, height: 130, label: label)
-        let scale = Scale.fromZero(to: dots.compactMap { $0?.value }.max() ?? 1, from: 116, to: 20)
-        let across = Scale(
-            .linear, 0...Double(max(dots.count - 1, 1)), from: Self.left + 6, to: Self.right - 6)
+        let scale = Scale.fromZero(to: lines.joined().map(\.value).max() ?? 1, from: 116, to: 20)
+        let across = Scale(.linear, 0...Double(max(runs - 1, 1)), from: Self.left + 6, to: Self.right - 6)
         drawing.rules(scale, count: 4, left: Self.left, right: Self.right) { Scale.label($0, unit) }
         drawing.text("strong", label, (Self.left, 12))
-        for (index, configuration) in configurations.enumerated() {
-            let places = dots.enumerated().compactMap { place, dot -> (dot: Dot, at: Drawing.Point)? in
-                guard let dot, dot.configuration == configuration else { return nil }
-                return (dot, (across.place(Double(place)), scale.place(dot.value)))
+        for (index, dots) in lines.enumerated() {
+            let places: [(dot: Dot, at: Drawing.Point)] = dots.map {
+                ($0, (across.place(Double($0.place)), scale.place($0.value)))
             }
             if places.count > 1 { drawing.curve("c\(index + 1) thin", places.map(\.at)) }
             for place in places where place.dot.isChange {
