@@ -58,7 +58,7 @@ package enum StorageRun {
         }
         let metrics = StorageOutcome.families(outcomes, identity: report.identity)
         let files = try LoadGenError.wrapping(RunFiles.write(report, results: command.results, metrics: metrics))
-        StandardError.write("files  " + files.joined(separator: "\n       ") + "\n")
+        StandardError.write("The report, with charts:\n  \(files[0])\n")
         if let failure { throw failure }
         return .success
     }
