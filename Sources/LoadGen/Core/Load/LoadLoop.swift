@@ -237,20 +237,17 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
     /// Counts the operations that were due before `limit` as failed.
     private mutating func dropArrivals(before limit: UInt64, at now: UInt64) throws(LoadGenError) {
         if isRecorded { _ = followWorkload(now) }
-        while let due = schedule?.due, due < min(limit, end), let count = skipArrivals(before: limit, at: now) {
+        while let due = schedule?.due, due < min(limit, end) {
             if plan.onInterruption != .ignore { try Interruption.check() }
+            let count = isRecorded ? 1 : schedule?.skip(before: min(limit, end)) ?? 1
+            for (kind, times) in zip(result.kinds.indices, workload.dropArrivals(count)) where times > 0 {
+                result.kinds[kind].fail(from: due, at: now, mayBeApplied: false, times: times)
+            }
+            if isRecorded { _ = followWorkload(now) }
             result.all.fail(from: due, at: now, mayBeApplied: false, times: count)
             live.add(error: UInt64(count * weight))
             note("never sent: no client was free when the operation was due")
         }
-    }
-
-    /// - Returns: the number of operations skipped.
-    private mutating func skipArrivals(before limit: UInt64, at now: UInt64) -> Int? {
-        guard isRecorded else { return schedule?.skip(before: min(limit, end)) }
-        workload.dropArrival()
-        _ = followWorkload(now)
-        return 1
     }
 
     // MARK: answers

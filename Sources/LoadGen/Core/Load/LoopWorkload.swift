@@ -90,8 +90,10 @@ package protocol LoopWorkload {
     /// For ``Arrivals/recorded``: the operation that `begin` would choose; nil if none can begin.
     /// - Parameter nanoseconds: the time since the loop began.
     mutating func nextArrival(after nanoseconds: UInt64) -> RecordedArrival?
-    /// Drops the operation that `nextArrival(after:)` describes.
-    mutating func dropArrival()
+    /// Drops operations that were due and never began. With recorded arrivals, that is the one that
+    /// `nextArrival(after:)` describes.
+    /// - Returns: how many of them are of each of the `kinds`.
+    mutating func dropArrivals(_ count: Int) -> [Int]
     /// Chooses the client's next operation.
     /// - Returns: its kind, below `kinds`.
     mutating func begin(_ client: Int, due: UInt64) -> Int
@@ -116,7 +118,7 @@ extension LoopWorkload {
     package var awaitsEvents: Bool { false }
     package func mayRepeat(_ client: Int) -> Bool { false }
     package func nextArrival(after nanoseconds: UInt64) -> RecordedArrival? { nil }
-    package func dropArrival() {}
+    package func dropArrivals(_ count: Int) -> [Int] { [] }
 
     package func observe(_ stream: Int, _ reply: Reply, at time: UInt64, window: Range<UInt64>) throws {
         throw LoadGenError.cluster("the server sent an answer that no request asked for")

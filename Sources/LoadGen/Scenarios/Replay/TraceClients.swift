@@ -73,7 +73,11 @@ struct TraceClients: LoopWorkload {
         return arrival
     }
 
-    mutating func dropArrival() { leave(take()) }
+    mutating func dropArrivals(_ count: Int) -> [Int] {
+        let operation = take()
+        leave(operation)
+        return OperationKind.allCases.map { $0 == operation.kind ? 1 : 0 }
+    }
 
     private func mustWait(_ operation: TraceOperation) -> Bool {
         guard keepsOrder, operation.nanoseconds <= horizon, let key = keys[operation.hash] else { return false }

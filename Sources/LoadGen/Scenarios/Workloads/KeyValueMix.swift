@@ -126,6 +126,8 @@ struct MixedClients: LoopWorkload, Sendable {
     private var mix: KeyValueMix = KeyValueMix()
     /// Nil until the mix starts.
     private var chooser: KeyChooser?
+    /// For each kind, the fraction of an operation by which its dropped ones are below its share.
+    private var undropped: [Double] = OperationKind.allCases.map { _ in 0 }
 
     /// - Parameters:
     ///   - keys: the initial keys.
@@ -187,6 +189,18 @@ struct MixedClients: LoopWorkload, Sendable {
             limit: kind == .scan ? Int32(1 + random.below(scanLength)) : 0, modifies: kind == .modify, due: due,
             expiry: ledger.expiry(of: key))
         return kind.rawValue
+    }
+
+    /// An operation gets its kind when it begins, so those that never do are divided by the shares of the mix.
+    mutating func dropArrivals(_ count: Int) -> [Int] {
+        undropped = zip(undropped, mix.shares).map { $0 + Double(count) * $1.percent / 100 }
+        var dropped = undropped.map { max(0, Int($0)) }
+        func lack(_ kind: Int) -> Double { undropped[kind] - Double(dropped[kind]) }
+        while dropped.reduce(0, +) < count, let kind = dropped.indices.max(by: { lack($0) < lack($1) }) {
+            dropped[kind] += 1
+        }
+        undropped = dropped.indices.map(lack)
+        return dropped
     }
 
     /// - Complexity: O(clients of the thread), to find concurrent writes of the key.
