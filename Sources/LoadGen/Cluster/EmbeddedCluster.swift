@@ -47,7 +47,7 @@ package final class EmbeddedCluster {
         /// The share of the time in which the nodes are stopped.
         package var stoppedShare: Double = 0
         /// The delay in each direction of each link; needs the proxy.
-        package var linkDelayMilliseconds: Int = 0
+        package var linkDelaySeconds: Double = 0
         /// The ports of an earlier cluster of the same size; nil for any free ports.
         package var ports: [UInt16]?
 
@@ -100,10 +100,8 @@ package final class EmbeddedCluster {
         switch options.network {
         case .loopback: break
         case .proxy:
-            let proxy = try FaultProxy(try Self.links(ports, options), nodes: options.nodes, seed: options.seed)
-            let rules = LinkRules(delayNanoseconds: UInt64(options.linkDelayMilliseconds) * 1_000_000)
-            proxy.change { $0 = $0.map { $0.map { _ in rules } } }
-            network = .proxy(proxy)
+            let (links, usual) = (try Self.links(ports, options), UInt64(options.linkDelaySeconds * 1e9))
+            network = .proxy(try FaultProxy(links, nodes: options.nodes, seed: options.seed, delayNanoseconds: usual))
         case .namespaces: network = .namespaces(try NamespaceNetwork(nodes: options.nodes))
         }
         if options.security != .off {

@@ -229,7 +229,7 @@ enum LabRun {
         options.security = plan.security
         options.ports = try plan.dataSet?.ports()
         options.stoppedShare = servers.stoppedShare
-        options.linkDelayMilliseconds = servers.linkDelay ?? 0
+        options.linkDelaySeconds = servers.linkDelay ?? 0
         options.hasFalseClocks =
             plan.kind == .chaos && plan.chaosFaults.contains(where: \.needsFalseClock) && ClockShift.isPossible
         return .embedded(try EmbeddedCluster(options, serverExecutable: server))

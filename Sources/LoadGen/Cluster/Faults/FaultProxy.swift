@@ -28,15 +28,17 @@ package final class FaultProxy: Sendable {
     private let shared: Mutex<Shared>
     private let wakeUp: Int32
     private let hasEnded = Atomic<Bool>(false)
-    private let nodes: Int
+    /// The rules without a fault.
+    private let healthy: [[LinkRules]]
     private let bytes: LinkBytes
 
     /// Listens for all links, then forwards until ``stop()``.
-    init(_ links: [ProxyLink], nodes: Int, seed: UInt64) throws(LoadGenError) {
-        self.nodes = nodes
+    /// - Parameter delayNanoseconds: the delay of each link while it has no fault.
+    init(_ links: [ProxyLink], nodes: Int, seed: UInt64, delayNanoseconds: UInt64 = 0) throws(LoadGenError) {
+        let rules = LinkRules(delayNanoseconds: delayNanoseconds)
+        healthy = Array(repeating: Array(repeating: rules, count: nodes), count: nodes)
         bytes = LinkBytes(nodes: nodes)
-        shared = Mutex(
-            Shared(rules: Array(repeating: Array(repeating: LinkRules(), count: nodes), count: nodes)))
+        shared = Mutex(Shared(rules: healthy))
         var ends: [Int32] = [0, 0]
         guard socketpair(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0, &ends) == 0 else {
             throw LoadGenError.failed("no socket for the fault proxy: \(String(cString: strerror(errno)))")
@@ -79,10 +81,7 @@ package final class FaultProxy: Sendable {
     var bytesSent: [[UInt64]] { bytes.current }
 
     /// Resets all rules, so that no link has a fault.
-    func heal() {
-        let nodes = nodes
-        change { $0 = Array(repeating: Array(repeating: LinkRules(), count: nodes), count: nodes) }
-    }
+    func heal() { change { $0 = healthy } }
 
     /// Ends all connections and waits up to 2 s for the thread.
     func stop() {

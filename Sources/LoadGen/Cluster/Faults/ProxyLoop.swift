@@ -44,7 +44,10 @@ struct ProxyLoop: ~Copyable {
     private static var waitingBytesMax: Int { 4 << 20 }
     private static var connectionsMax: Int { 1024 }
     private static var chunkBytes: Int { 64 << 10 }
-    private static var pauseMillisecondsMax: Int32 { 200 }
+    private static var pauseNanosecondsMax: UInt64 { 200_000_000 }
+    /// poll(2) counts milliseconds. A shorter time is slept in steps of this length, with a look at the sockets in
+    /// between.
+    private static var stepNanoseconds: UInt64 { 50_000 }
     /// POLLRDHUP of Linux, which Glibc's module does not always show.
     private static var peerClosed: Int16 { 0x2000 }
 
@@ -87,7 +90,10 @@ struct ProxyLoop: ~Copyable {
                 owners.append((index, side))
             }
         }
-        guard poll(&polls, nfds_t(polls.count), pause(rules)) >= 0 else { return true }
+        let pause = pause(rules)
+        let ready = poll(&polls, nfds_t(polls.count), Int32(pause / 1_000_000))
+        guard ready >= 0 else { return true }
+        if ready == 0, pause < 1_000_000 { MonotonicClock.sleep(until: now + min(pause, Self.stepNanoseconds)) }
         guard let newest = current() else { return false }
         rules = newest
         now = MonotonicClock.now()
@@ -130,13 +136,13 @@ struct ProxyLoop: ~Copyable {
         !flow.sourceEnded && flow.waitingBytes < Self.waitingBytesMax && !isCut(flow, rules)
     }
 
-    /// Milliseconds until the next delayed chunk is due.
-    private func pause(_ rules: [[LinkRules]]) -> Int32 {
-        var pause = Self.pauseMillisecondsMax
+    /// Nanoseconds until the next delayed chunk is due.
+    private func pause(_ rules: [[LinkRules]]) -> UInt64 {
+        var pause = Self.pauseNanosecondsMax
         for connection in connections {
             for flow in connection.flows where !isCut(flow, rules) {
                 guard let due = flow.chunks.first?.due, due > now else { continue }
-                pause = min(pause, Int32(clamping: (due - now + 999_999) / 1_000_000))
+                pause = min(pause, due - now)
             }
         }
         return pause

@@ -318,8 +318,6 @@ package struct LabOptions: ParsableArguments {
         }
         // The slow-down's SIGCONT would resume a node that a fault has paused.
         if servers.stoppedShare > 0, plan.isAboutFaults { throw .usage("--slow-down can't be combined with faults") }
-        // The end of a fault resets all rules of the links, including the delay.
-        if servers.linkDelay != nil, plan.isAboutFaults { throw .usage("--link-delay can't be combined with faults") }
     }
 
     /// Returns the processes behind `--endpoints`; none if one of them is unknown.

@@ -18,9 +18,9 @@ package struct ServerOptions: ParsableArguments {
     var slowDown: Int?
 
     @Option(
-        help: "Delays what each node sends to another by this time, such as 2ms; at most 1s.",
-        transform: TypedOption.milliseconds)
-    package var linkDelay: Int?
+        help: "Delays what each node sends to another by this time, such as 2ms or 500us; at most 1s.",
+        transform: { try Double($0).map { $0 / 1000 } ?? TypedOption.seconds($0) })
+    package var linkDelay: Double?
 
     private static let slowDownRange: ClosedRange<Int> = 1...80
 
@@ -44,7 +44,7 @@ package struct ServerOptions: ParsableArguments {
     /// Returns the words of `--server-options`, after it has checked all options.
     package func arguments() throws(LoadGenError) -> [String] {
         if let slowDown { try OptionValue.check("slow-down", slowDown, Self.slowDownRange) }
-        if let linkDelay, !(0...1000).contains(linkDelay) { throw .usage("--link-delay must be between 0 and 1s") }
+        if let linkDelay, !(0...1).contains(linkDelay) { throw .usage("--link-delay must be between 0 and 1s") }
         var words: [String] = []
         for text in flags { words += try ShellWords.split(text, of: "--server-options") }
         for word in words where word.hasPrefix("-") {
