@@ -59,6 +59,11 @@ struct IngestPlan: Sendable {
     /// The topics' `delete.retention.ms`; 0 if it is not written as a number.
     var deleteRetentionMilliseconds: UInt64 { settings["delete.retention.ms"].map { UInt64($0) ?? 0 } ?? 86_400_000 }
 
+    /// Whether the topics' own settings may remove their oldest records.
+    var hasRetention: Bool {
+        ["retention.bytes", "retention.ms"].contains { settings[$0].map { $0 != "-1" } ?? false }
+    }
+
     static func compacts(_ settings: [String: String]) -> Bool {
         TypedValue.list(settings["cleanup.policy"] ?? "").contains { TypedValue.word($0) == "compact" }
     }
@@ -173,7 +178,7 @@ struct BatchWriter: LoopWorkload, Sendable {
 
     init(_ logs: [TopicWire.Log], seed: UInt64) {
         self.logs = logs
-        ledgers = logs.map { _ in IngestLedger() }
+        ledgers = logs.map { IngestLedger(recordsPerBatch: $0.codec.shape.records) }
         nextBatch = logs.map { _ in 0 }
         random = SeededRandom(seed: seed)
     }
@@ -191,8 +196,8 @@ struct BatchWriter: LoopWorkload, Sendable {
         begun += 1
         current[client] = (log, nextBatch[log])
         nextBatch[log] += 1
-        if nextBatch[log] == IngestLedger.batchesMax {
-            failure = .failed("a partition got more batches than a run can check; use a shorter --duration")
+        if ledgers[log].entries >= IngestLedger.entriesMax {
+            failure = .failed("so many batches of a partition failed that the run can't check it any more")
         }
         return 0
     }
@@ -213,10 +218,8 @@ struct BatchWriter: LoopWorkload, Sendable {
 
     mutating func abandon(_ client: Int, mayBeApplied: Bool) {
         let (log, batch) = current[client]
-        if mayBeApplied { ledgers[log].markUnknown(batch: batch) } else { ledgers[log].markRefused(batch: batch) }
-        if ledgers[log].refused.count >= IngestLedger.refusalsMax, ledgers[log].acknowledged.isEmpty {
-            isExhausted = true
-        }
+        if mayBeApplied { ledgers[log].markUnknown(batch: batch) } else { ledgers[log].countRefusal() }
+        if ledgers[log].isOnlyRefused { isExhausted = true }
     }
 }
 

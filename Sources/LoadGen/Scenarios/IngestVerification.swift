@@ -23,24 +23,30 @@ enum IngestVerification {
         for first in stride(from: 0, to: logs.count, by: step) {
             try Interruption.check()
             let places = first..<min(first + step, logs.count)
-            let reads = places.map { place in Task { try await read(logs[place], client, live) } }
+            let reads = places.map { place in Task { try await read(logs[place], ledgers[place], client, live) } }
             defer { for read in reads { read.cancel() } }
             for (place, read) in zip(places, reads) {
-                judge(try Blocking.run { try await read.value }, ledgers[place], logs[place], into: &result)
+                let found = try Blocking.run { try await read.value }
+                judge(found, from: plan.hasRetention ? found.start : 0, logs[place], into: &result)
             }
         }
     }
 
     private struct Found {
-        var batches: [IngestLedger.Entry] = []
-        /// Offsets of batches that this run did not write, or that came back changed.
-        var foreign: [UInt64] = []
+        var batches: IngestLedger.ReadBack
+        /// From the first batch's offset through the last one's.
+        var offsets: Range<UInt64>?
+        /// The offsets of batches that this run did not write, or that came back changed.
+        var foreign: (count: UInt64, first: UInt64?) = (0, nil)
+
+        /// Retention by time may have removed all batches.
+        var start: UInt64 { offsets?.lowerBound ?? .max / 2 }
     }
 
     private static func read(
-        _ log: TopicWire.Log, _ source: any BatchClient, _ live: LiveCounters
+        _ log: TopicWire.Log, _ ledger: IngestLedger, _ source: any BatchClient, _ live: LiveCounters
     ) async throws -> Found {
-        let found = Mutex(Found())
+        let found = Mutex(Found(batches: IngestLedger.ReadBack(ledger)))
         try await source.readBatches(topic: log.topic, partition: log.partition, following: nil) { bytes in
             try Interruption.check()
             var next: UInt64 = 0
@@ -49,11 +55,12 @@ enum IngestVerification {
                 next = view.endOffset
                 found.withLock { found in
                     // A resumed stream may deliver a batch again. That is not a duplicate in the log.
-                    if let last = found.batches.last?.baseOffset, offset <= last { return }
+                    if let read = found.offsets, offset < read.upperBound { return }
+                    found.offsets = (found.offsets?.lowerBound ?? offset)..<offset + 1
                     if let batch = log.codec.number(of: view) {
-                        found.batches.append(IngestLedger.Entry(baseOffset: offset, batch: batch))
+                        found.batches.read(IngestLedger.Entry(baseOffset: offset, batch: batch))
                     } else {
-                        found.foreign.append(offset)
+                        found.foreign = (found.foreign.count + 1, found.foreign.first ?? offset)
                     }
                 }
                 live.add(ok: UInt64(view.count))
@@ -64,29 +71,26 @@ enum IngestVerification {
     }
 
     private static func judge(
-        _ found: Found, _ ledger: IngestLedger, _ log: TopicWire.Log,
-        into result: inout VerificationResult
+        _ found: Found, from start: UInt64, _ log: TopicWire.Log, into result: inout VerificationResult
     ) {
         let records = UInt64(log.codec.shape.records)
-        let verdict = ledger.judge(found: found.batches)
+        let verdict = found.batches.verdict(from: start)
         result.recordsChecked += verdict.checked * records
-        result.recordsLost += UInt64(verdict.lost.count) * records
-        result.recordsCorrupt += UInt64(verdict.misplaced.count + found.foreign.count) * records
-        result.recordsDuplicated += UInt64(verdict.duplicated.count) * records
+        result.recordsLost += verdict.lost.count * records
+        result.recordsCorrupt += (verdict.misplaced.count + found.foreign.count) * records
+        result.recordsDuplicated += verdict.duplicated.count * records
         result.unknownFound += verdict.unknownFound * records
         let name = "\(log.topic)-\(log.partition)"
-        for entry in verdict.lost {
+        for entry in verdict.lost.first {
             result.note("\(name): batch \(entry.batch), acknowledged at offset \(entry.baseOffset), is not in the log")
         }
-        for entry in verdict.misplaced {
+        for entry in verdict.misplaced.first {
             result.note("\(name): batch \(entry.batch) is at offset \(entry.baseOffset), where it must not be")
         }
-        for entry in verdict.duplicated {
+        for entry in verdict.duplicated.first {
             result.note("\(name): batch \(entry.batch) is in the log again at offset \(entry.baseOffset)")
         }
-        for offset in found.foreign {
-            result.note("\(name): the batch at offset \(offset) was never written")
-        }
+        if let offset = found.foreign.first { result.note("\(name): the batch at offset \(offset) was never written") }
     }
 }
 
