@@ -12,7 +12,7 @@ import Testing
 /// A partition of 20 batches of 10 records over 40 keys.
 private struct Partition {
     let codec: IngestCodec
-    var ledger: IngestLedger = IngestLedger()
+    var ledger: IngestLedger = IngestLedger(recordsPerBatch: 10)
     /// All that was stored.
     var records: [Record] = []
 

@@ -52,22 +52,29 @@ import Testing
 
     @Test func ingestVerdicts() {
         typealias Entry = IngestLedger.Entry
-        var ledger = IngestLedger()
-        for batch in 0..<4 as Range<UInt64> { ledger.acknowledge(batch: batch, baseOffset: batch * 10) }
+        var ledger = IngestLedger(recordsPerBatch: 10)
+        for batch in [0, 2, 3, 1] as [UInt64] { ledger.acknowledge(batch: batch, baseOffset: batch * 10) }
         ledger.markUnknown(batch: 4)
-        ledger.markRefused(batch: 5)
+        ledger.countRefusal()
+        #expect(ledger.entries == 2)
+        func judge(_ found: [Entry], from start: UInt64 = 0) -> IngestLedger.Verdict {
+            var readBack = IngestLedger.ReadBack(ledger)
+            for entry in found { readBack.read(entry) }
+            return readBack.verdict(from: start)
+        }
         let all = (0..<4 as Range<UInt64>).map { Entry(baseOffset: $0 * 10, batch: $0) }
-        let clean = ledger.judge(found: all)
-        #expect(clean.checked == 4 && clean.lost.isEmpty && clean.misplaced.isEmpty && clean.duplicated.isEmpty)
-        #expect(ledger.judge(found: all + [Entry(baseOffset: 40, batch: 4)]).unknownFound == 1)
-        #expect(ledger.judge(found: Array(all.dropLast())).lost == [Entry(baseOffset: 30, batch: 3)])
-        #expect(ledger.judge(found: all + [Entry(baseOffset: 40, batch: 3)]).duplicated.count == 1)
-        #expect(ledger.judge(found: all + [Entry(baseOffset: 40, batch: 5)]).misplaced.count == 1)
-        #expect(ledger.judge(found: all + [Entry(baseOffset: 40, batch: 99)]).misplaced.count == 1)
+        #expect(ledger.acknowledged == all)
+        #expect(judge(all) == IngestLedger.Verdict(checked: 4))
+        #expect(judge(all + [Entry(baseOffset: 40, batch: 4)]).unknownFound == 1)
+        #expect(judge(Array(all.dropLast())).lost.first == [Entry(baseOffset: 30, batch: 3)])
+        #expect(judge(all + [Entry(baseOffset: 40, batch: 3)]).duplicated.count == 1)
+        #expect(judge(all + [Entry(baseOffset: 40, batch: 5)]).misplaced.count == 1)
+        #expect(judge(all + [Entry(baseOffset: 40, batch: 99)]).misplaced.count == 1)
         var moved = all
         moved[2].baseOffset = 21
-        #expect(ledger.judge(found: moved).misplaced == [moved[2]])
-        #expect(ledger.count == 6)
+        #expect(judge(moved).misplaced.first == [moved[2]])
+        #expect(judge(Array(all[2...]), from: 20) == IngestLedger.Verdict(checked: 2))
+        #expect(judge(Array(all[2...]), from: 10).lost.count == 1)
     }
 
     @Test func ingestBatchesAreRecognisedAndEveryFlippedByteIsSeen() throws {
