@@ -54,7 +54,7 @@ import Testing
         #expect(written.result.response == nil)
         #expect(written.result.service?.count == 80 && written.result.service?.maximum == 0.01)
         #expect(written.ledgers.reduce(0) { $0 + $1.written.count } == servers.keyCount)
-        #expect(live.snapshot.counts.ok == 80)
+        #expect(live.counts.ok == 80)
 
         let read = try KeyValueScenario.read(
             servers.scenario, scenario: "kv_read", codec: codec, ledgers: written.ledgers, live: LiveCounters())

@@ -1,5 +1,6 @@
 // `--progress`: its values, and the lines that programs read.
 import ArgumentParser
+import LabKit
 import SuiteTraits
 import Testing
 
@@ -19,9 +20,12 @@ import Testing
         let message = ProgressEvent(event: .message, seconds: 1.5, text: "a\nb")
         #expect(message.line == #"{"event":"message","seconds":1.5,"text":"a\nb"}"# + "\n")
         var sample = ProgressEvent(event: .sample, seconds: 2)
-        sample.add(LiveCounters.Snapshot(), rate: 7.5)
+        var latencies = LatencyHistogram(.coarse)
+        latencies.record(1_000_000, times: 999)
+        sample.add(OperationCounts(), rate: 7.5, latencies: latencies)
         #expect(sample.line.contains(#""operations_per_second":7.5"#) && !sample.line.contains("p99"))
-        sample.add(LiveCounters.Snapshot(p99: 250_000_000, maximum: 500_000_000), rate: 7.5)
-        #expect(sample.line.contains(#""p99_seconds":0.25"#))
+        latencies.record(500_000_000)
+        sample.add(OperationCounts(), rate: 7.5, latencies: latencies)
+        #expect(sample.line.contains(#""p99_seconds":0.001"#) && sample.line.contains(#""maximum_seconds":0.5"#))
     }
 }

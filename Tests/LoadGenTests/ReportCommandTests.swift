@@ -30,7 +30,7 @@ import Testing
         recorder.begin("kv_write", live)
         for _ in 0..<100 {
             live.add(ok: 1)
-            live.record(1_000_000)
+            live.succeed(from: 0, at: 1_000_000)
         }
         recorder.begin("verify", nil)
         // This operation is not recorded, because its scenario has ended.

@@ -16,7 +16,7 @@ import Testing
         let names = rows.map(\.scenario)
         #expect(names.starts(with: Self.headline) && Set(names).count == 9)
         #expect(names.contains("skiplist_put") && names.contains("skiplist_get_random"))
-        #expect(live.snapshot.counts.ok == 8 * UInt64(SkipListScenario(allocator: .arena).entries))
+        #expect(live.counts.ok == 8 * UInt64(SkipListScenario(allocator: .arena).entries))
     }
 
     @Test func theLeadingRowsLastAsLongAsAsked() throws {

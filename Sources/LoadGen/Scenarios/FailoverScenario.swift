@@ -101,7 +101,7 @@ struct FailoverScenario {
         let name = cluster.names[victim]
         // Wait 0 to 100 ms, so the fault falls anywhere between two heartbeats (Ongaro and Ousterhout, ATC 2014, §9.3).
         MonotonicClock.sleep(seconds: Double(random.below(1000)) / 10_000)
-        let before = live.snapshot.counts
+        let before = live.counts
         let others = cluster.probes.indices.filter { $0 != victim }.map { cluster.probes[$0] }
         let watch = LeadershipWatch(others, leader: leader.report.leader)
         defer { _ = watch.stop(struck: 0) }
@@ -120,7 +120,7 @@ struct FailoverScenario {
         let gap = timeline.gap(afterFaultAt: struck, observedUntil: observed)
         let first = acknowledged.filter { $0.due >= struck }.map(\.completed).min()
         if !isRestart { caughtUp = try bringBack(victim, struck: struck, recorder) }
-        let after = live.snapshot.counts
+        let after = live.counts
         var trial = FailoverResult.Trial(
             trial: number, victim: name, successor: successor, gapSeconds: gap.seconds,
             censored: gap.isCensored, firstSuccessSeconds: first.map { MonotonicClock.seconds(from: struck, to: $0) },

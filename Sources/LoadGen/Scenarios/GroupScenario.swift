@@ -70,7 +70,7 @@ private final class GroupBoard: Sendable {
     func committed(_ error: ClientError?, from start: UInt64, in window: Range<UInt64>) {
         let now = MonotonicClock.now()
         live.add(ok: error == nil ? 1 : 0)
-        live.record(now - start)
+        if error == nil { live.succeed(from: start, at: now) } else { live.fail(from: start, at: now) }
         if let error { failed(error, isCounted: now >= window.lowerBound) }
         state.withLock { state in
             state.openCommits -= 1
@@ -91,8 +91,6 @@ private final class GroupBoard: Sendable {
     var outcome: (OperationCounts, LatencyHistogram, String?) {
         state.withLock { ($0.counts, $0.service, $0.firstError) }
     }
-
-    func show() { live.show(state.withLock { $0.service }) }
 }
 
 enum GroupScenario {
@@ -141,7 +139,6 @@ enum GroupScenario {
             }
             while MonotonicClock.now() < board.settled.map({ plan.window(from: $0).upperBound }) ?? last {
                 guard !Interruption.isRequested else { break }
-                board.show()
                 try? await Task.sleep(for: .milliseconds(50))
             }
             let giveUp = MonotonicClock.now() + UInt64(answerSecondsMax * 1e9)

@@ -111,7 +111,7 @@ enum SoakScenario {
             try cluster.checkAlive()
             MonotonicClock.sleep(seconds: plan.sampleSeconds)
             // Idle nodes would look flat.
-            let counts = live.snapshot.counts
+            let counts = live.counts
             if counts.error + counts.unknown > 0 { break }
             var words: [String] = []
             for (index, node) in cluster.nodes.enumerated() {

@@ -1,6 +1,5 @@
 // Counters that load threads update for the progress display and the series recorder. The rates and latencies of
 // results never come from here. Costs per operation do use the success count, which includes the warm-up.
-import Base
 package import LabKit
 import Synchronization
 
@@ -10,23 +9,19 @@ package final class LiveCounters: Sendable {
     private let errorCount = Atomic<UInt64>(0)
     private let unknownCount = Atomic<UInt64>(0)
     private let retryCount = Atomic<UInt64>(0)
-    private let nextShown = Atomic<UInt64>(0)
-    private static let shownNanoseconds: UInt64 = 250_000_000
-    private let p50 = Atomic<UInt64>(0)
-    private let p99 = Atomic<UInt64>(0)
-    private let maximum = Atomic<UInt64>(0)
-    /// The latencies of all threads in the current second.
-    private let interval = Mutex(LatencyHistogram(.coarse))
+    private let answers: Mutex<Answers> = Mutex(Answers())
+
+    private struct Answers {
+        /// The latencies of all threads in the current interval.
+        var interval: LatencyHistogram = LatencyHistogram(.coarse)
+        /// The intervals of the last seconds, with their ends.
+        var recent: [(until: UInt64, latencies: LatencyHistogram)] = []
+        var gaps: GapFinder = GapFinder()
+    }
+
+    private static let recentNanoseconds: UInt64 = 5_000_000_000
 
     package init() {}
-
-    package struct Snapshot: Hashable {
-        package var counts = OperationCounts()
-        /// Nanoseconds; 0 when unknown.
-        var p50: UInt64 = 0
-        var p99: UInt64 = 0
-        package var maximum: UInt64 = 0
-    }
 
     package func add(ok: UInt64 = 0, error: UInt64 = 0, unknown: UInt64 = 0, retries: UInt64 = 0) {
         if ok > 0 { okCount.add(ok, ordering: .relaxed) }
@@ -35,34 +30,38 @@ package final class LiveCounters: Sendable {
         if retries > 0 { retryCount.add(retries, ordering: .relaxed) }
     }
 
-    /// The latency of one operation, as soon as it is known; warm-up too.
-    package func record(_ nanoseconds: UInt64) {
-        interval.withLock { $0.record(nanoseconds) }
+    /// Notes that an operation has succeeded; also in the warm-up. Times are nanoseconds of the load's clock.
+    package func succeed(from due: UInt64, at time: UInt64) {
+        answers.withLock {
+            $0.interval.record(time - min(due, time))
+            $0.gaps.succeed(from: due, at: time)
+        }
     }
 
-    /// Everything that was recorded since the last call.
-    func takeInterval() -> LatencyHistogram {
+    package func fail(from due: UInt64, at time: UInt64) { answers.withLock { $0.gaps.fail(from: due, at: time) } }
+
+    /// The latencies since the last call.
+    func takeInterval(at now: UInt64) -> LatencyHistogram {
         var taken = LatencyHistogram(.coarse)
-        interval.withLock { swap(&$0, &taken) }
+        answers.withLock { answers in
+            swap(&answers.interval, &taken)
+            answers.recent.removeAll { $0.until + Self.recentNanoseconds <= now }
+            answers.recent.append((now, taken))
+        }
         return taken
     }
 
-    /// Updates the displayed percentiles. This blocks a load thread, so calls within 250 ms of an update are skipped.
-    package func show(_ latencies: LatencyHistogram) {
-        let now = MonotonicClock.now()
-        guard now >= nextShown.load(ordering: .relaxed) else { return }
-        nextShown.store(now + Self.shownNanoseconds, ordering: .relaxed)
-        p50.store(latencies.value(at: 0.5), ordering: .relaxed)
-        p99.store(latencies.value(at: 0.99), ordering: .relaxed)
-        maximum.store(latencies.maximum, ordering: .relaxed)
+    /// The latencies of the intervals that ended in the last five seconds.
+    var recent: LatencyHistogram {
+        answers.withLock { $0.recent }.reduce(into: LatencyHistogram(.coarse)) { $0.merge($1.latencies) }
     }
 
-    package var snapshot: Snapshot {
-        Snapshot(
-            counts: OperationCounts(
-                ok: okCount.load(ordering: .relaxed), error: errorCount.load(ordering: .relaxed),
-                unknown: unknownCount.load(ordering: .relaxed), retries: retryCount.load(ordering: .relaxed)),
-            p50: p50.load(ordering: .relaxed), p99: p99.load(ordering: .relaxed),
-            maximum: maximum.load(ordering: .relaxed))
+    /// The gaps so far, in seconds since `start`.
+    func gaps(since start: UInt64) -> [AnswerGap] { answers.withLock { $0.gaps.gaps(since: start) } }
+
+    package var counts: OperationCounts {
+        OperationCounts(
+            ok: okCount.load(ordering: .relaxed), error: errorCount.load(ordering: .relaxed),
+            unknown: unknownCount.load(ordering: .relaxed), retries: retryCount.load(ordering: .relaxed))
     }
 }

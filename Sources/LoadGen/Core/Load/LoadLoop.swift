@@ -246,6 +246,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
             if isRecorded { _ = followWorkload(now) }
             result.all.fail(from: due, at: now, mayBeApplied: false, times: count)
             live.add(error: UInt64(count * weight))
+            live.fail(from: due, at: now)
             note("never sent: no client was free when the operation was due")
         }
     }
@@ -312,7 +313,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         }
         if !result.kinds.isEmpty { result.kinds[kind].succeed(from: due, at: time, isHit: isHit) }
         plan.control?.append(Acknowledgement(due: due, completed: time))
-        live.record(time - min(due, time))
+        live.succeed(from: due, at: time)
         unshown += UInt64(weight)
     }
 
@@ -324,6 +325,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         guard client < plan.clients else {
             return result.beside?.fail(from: due, at: time, mayBeApplied: isUnknown) ?? ()
         }
+        live.fail(from: due, at: time)
         result.all.fail(from: due, at: time, mayBeApplied: isUnknown)
         if !result.kinds.isEmpty { result.kinds[kind].fail(from: due, at: time, mayBeApplied: isUnknown) }
     }
@@ -359,7 +361,6 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         }
         if now > giveUp, !workload.isExhausted { try dropArrivals(before: now - giveUp, at: now) }
         if wire.unconnected > 0, now > result.all.window.lowerBound, let problem = wire.problem { note(problem) }
-        live.show(result.all.latencies)
         return true
     }
 

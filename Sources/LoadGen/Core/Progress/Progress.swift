@@ -126,19 +126,18 @@ package final class Progress: Sendable {
         state.withLock { state in
             guard !state.isStopped, var scenario = state.scenario else { return }
             let now = MonotonicClock.now()
-            let snapshot = scenario.live?.snapshot ?? LiveCounters.Snapshot()
+            let counts = scenario.live?.counts ?? OperationCounts()
             let interval = max(MonotonicClock.seconds(from: scenario.lastTime, to: now), 0.001)
-            let rate = Double(snapshot.counts.ok - min(scenario.lastOK, snapshot.counts.ok)) / interval
-            scenario.lastOK = snapshot.counts.ok
+            let rate = Double(counts.ok - min(scenario.lastOK, counts.ok)) / interval
+            scenario.lastOK = counts.ok
             scenario.lastTime = now
             state.scenario = scenario
-            let load = scenario.live == nil ? "" : Progress.load(snapshot, rate)
             let processes = self.usage(&state, now)
             let usage = processes.map(\.text).joined(separator: " · ")
+            var event = ProgressEvent(event: .sample, seconds: elapsed, scenario: scenario.name, processes: processes)
+            if let live = scenario.live { event.add(counts, rate: rate, latencies: live.recent) }
+            let load = Progress.load(event)
             if style == .json {
-                var event = ProgressEvent(
-                    event: .sample, seconds: elapsed, scenario: scenario.name, processes: processes)
-                if scenario.live != nil { event.add(snapshot, rate: rate) }
                 StandardError.write(event.line)
             } else if style == .tty {
                 clear(&state)
@@ -164,13 +163,14 @@ package final class Progress: Sendable {
         return head + "   elapsed \(total / 60):\(seconds)\(timeLeft)   \(scenario.note)"
     }
 
-    private static func load(_ snapshot: LiveCounters.Snapshot, _ rate: Double) -> String {
-        var text = "ops=\(NumberText.rate(rate))/s ok=\(NumberText.grouped(snapshot.counts.ok))"
-        text += " err=\(snapshot.counts.error) unknown=\(snapshot.counts.unknown) retries=\(snapshot.counts.retries)"
-        guard snapshot.maximum > 0 else { return text }
-        text += " p50=\(NumberText.milliseconds(Double(snapshot.p50) / 1e9))"
-        text += " p99=\(NumberText.milliseconds(Double(snapshot.p99) / 1e9))"
-        return text + " max=\(NumberText.milliseconds(Double(snapshot.maximum) / 1e9))ms"
+    private static func load(_ event: ProgressEvent) -> String {
+        guard let counts = event.counts, let rate = event.operationsPerSecond else { return "" }
+        var text = "ops=\(NumberText.rate(rate))/s ok=\(NumberText.grouped(counts.ok))"
+        text += " err=\(counts.error) unknown=\(counts.unknown) retries=\(counts.retries)"
+        for (name, seconds) in [("p50", event.p50Seconds), ("p99", event.p99Seconds), ("max", event.maximumSeconds)] {
+            if let seconds { text += " \(name)=\(NumberText.milliseconds(seconds))" }
+        }
+        return event.maximumSeconds == nil ? text : text + "ms"
     }
 
     private func usage(_ state: inout State, _ now: UInt64) -> [ProgressEvent.Usage] {

@@ -47,14 +47,12 @@ struct ProgressEvent: Encodable {
     var p99Seconds: Double?
     var maximumSeconds: Double?
 
-    /// Adds the figures of a load; latencies only when there are some.
-    mutating func add(_ snapshot: LiveCounters.Snapshot, rate: Double) {
-        operationsPerSecond = rate
-        counts = snapshot.counts
-        guard snapshot.maximum > 0 else { return }
-        p50Seconds = Double(snapshot.p50) / 1e9
-        p99Seconds = Double(snapshot.p99) / 1e9
-        maximumSeconds = Double(snapshot.maximum) / 1e9
+    /// Adds the figures of a load. A percentile needs ten latencies beyond it.
+    mutating func add(_ counts: OperationCounts, rate: Double, latencies: LatencyHistogram) {
+        (operationsPerSecond, self.counts) = (rate, counts)
+        p50Seconds = latencies.count >= 20 ? Double(latencies.value(at: 0.5)) / 1e9 : nil
+        p99Seconds = latencies.count >= 1000 ? Double(latencies.value(at: 0.99)) / 1e9 : nil
+        maximumSeconds = latencies.count > 0 ? Double(latencies.maximum) / 1e9 : nil
     }
 
     /// The event as JSON, with its line feed; empty when a number is not finite.

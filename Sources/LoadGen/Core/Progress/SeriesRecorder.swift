@@ -97,7 +97,10 @@ package final class SeriesRecorder: Sendable {
 
     private func finish(_ state: inout State, _ now: UInt64) {
         cut(&state, now)
-        if let subject = state.subject, !subject.series.points.isEmpty { state.series.scenarios.append(subject.series) }
+        if var subject = state.subject, !subject.series.points.isEmpty {
+            subject.series.gaps = subject.live.gaps(since: started)
+            state.series.scenarios.append(subject.series)
+        }
         state.subject = nil
         state.metrics.end()
     }
@@ -105,11 +108,11 @@ package final class SeriesRecorder: Sendable {
     /// Ends the interval under way and begins the next.
     private func cut(_ state: inout State, _ now: UInt64) {
         guard var subject = state.subject, now > subject.since else { return }
-        let counts = subject.live.snapshot.counts
+        let counts = subject.live.counts
         let before = subject.before
         let new = OperationCounts(
             ok: counts.ok &- before.ok, error: counts.error &- before.error, unknown: counts.unknown &- before.unknown)
-        let latencies = subject.live.takeInterval()
+        let latencies = subject.live.takeInterval(at: now)
         subject.series.append(
             ScenarioPoint(
                 fromSeconds: seconds(subject.since), seconds: MonotonicClock.seconds(from: subject.since, to: now),

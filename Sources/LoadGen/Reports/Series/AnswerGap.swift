@@ -18,18 +18,4 @@ package struct AnswerGap: Codable, Hashable, Sendable {
     }
 
     package var untilSeconds: Double { fromSeconds + seconds }
-
-    /// The times in which neither of two generators got an answer. Both lists and the result are in order of time.
-    package static func common(_ first: [AnswerGap], _ second: [AnswerGap]) -> [AnswerGap] {
-        var (first, second, found) = (first[...], second[...], [AnswerGap]())
-        while let one = first.first, let other = second.first {
-            let (from, until) = (max(one.fromSeconds, other.fromSeconds), min(one.untilSeconds, other.untilSeconds))
-            if until - from >= secondsMin {
-                found.append(
-                    AnswerGap(fromSeconds: from, seconds: until - from, isCensored: one.isCensored && other.isCensored))
-            }
-            if one.untilSeconds < other.untilSeconds { first.removeFirst() } else { second.removeFirst() }
-        }
-        return found
-    }
 }

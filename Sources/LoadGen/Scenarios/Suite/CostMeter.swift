@@ -20,7 +20,7 @@ struct CostMeter {
 
     /// Starts a span whose operations `live` counts.
     mutating func begin(_ live: LiveCounters) {
-        span = (live, live.snapshot.counts.ok, read())
+        span = (live, live.counts.ok, read())
         ownSeconds = ServerProcess.processorSeconds(of: getpid())
     }
 
@@ -29,7 +29,7 @@ struct CostMeter {
         guard let span, let before = ownSeconds, let now = ServerProcess.processorSeconds(of: getpid()) else {
             return nil
         }
-        let operations = span.live.snapshot.counts.ok - span.operations
+        let operations = span.live.counts.ok - span.operations
         return operations > 0 ? (now - before) / Double(operations) : nil
     }
 
@@ -37,7 +37,7 @@ struct CostMeter {
     /// - Returns: the cost of an operation in the span that ended; nil when unknown.
     mutating func lap() -> OperationCost? {
         guard let before = span else { return nil }
-        let (operations, counters) = (before.live.snapshot.counts.ok, read())
+        let (operations, counters) = (before.live.counts.ok, read())
         span = (before.live, operations, counters)
         return OperationCost(from: before.counters, to: counters, operations: operations - before.operations)
     }
