@@ -1,5 +1,5 @@
 // A wire of non-blocking connections on the load's own thread. Requests go to the endpoints in turn. Those that are due
-// together on one connection leave in one write.
+// together on one connection leave in one write. Connections move to the leader if the route has a watch.
 
 /// The protocol of one connection. It turns requests into bytes and bytes into replies, and touches no socket.
 protocol Dialect: AnyObject {
@@ -26,12 +26,20 @@ final class SocketWire: Wire {
         var connectAt: UInt64 = 0
         var wasOpen: Bool = false
         var hasOutput: Bool = false
+        /// It takes no more requests, and moves to another endpoint when it has its replies.
+        var isLeaving: Bool = false
     }
 
     /// The pause before a broken connection tries the next endpoint, or the same one again.
     private static let pauseNanoseconds: (next: UInt64, same: UInt64) = (5_000_000, 20_000_000)
 
+    /// After this long without a reply, the watch looks for another leader.
+    private static let silenceNanoseconds: UInt64 = 50_000_000
+
     private let route: Route
+    private let watch: LeaderWatch?
+    /// The watch's version that the links have followed; nil while some are still leaving.
+    private var followed: Int?
     private let connections: ConnectionSet
     private let newDialect: () -> any Dialect
     /// Requests in flight on one connection.
@@ -57,14 +65,15 @@ final class SocketWire: Wire {
         dialect: @escaping () -> any Dialect
     ) throws(LoadGenError) {
         try DescriptorLimit.require(connections: count)
-        self.route = route
+        (self.route, watch) = (route, route.watch)
         newDialect = dialect
         depth = (clients + count - 1) / count
         let incomingBytes = depth > 1 ? 64 << 10 : 4096
         connections = ConnectionSet(
             (0..<count).map { _ in Connection(handshake, incomingBytes: incomingBytes) }, host: route.host)
         let start = route.host.now()
-        links = (0..<count).map { Link(endpoint: $0 % route.endpoints.count, connectAt: start) }
+        let first = route.firstEndpoints
+        links = (0..<count).map { Link(endpoint: first[$0 % first.count], connectAt: start) }
         free = route.endpoints.map { _ in [] }
         requests = Array(repeating: (0, false), count: clients)
         (nextConnect, ready, unconnected) = (start, (count, start), count)
@@ -94,6 +103,7 @@ final class SocketWire: Wire {
     /// Returns after each connection's replies, so that its next requests leave before other replies are read.
     func exchange(until deadline: UInt64, _ answer: (Int, Reply, UInt64) throws -> Void) throws {
         try flush()
+        if let watch, watch.version != followed { follow(watch) }
         guard lost.isEmpty else {
             let clients = lost
             lost = []
@@ -102,13 +112,38 @@ final class SocketWire: Wire {
         }
         if try handleNextReady(answer) { return }
         if nextConnect != .max { connectAgain() }
-        guard connections.wait(until: min(deadline, nextConnect)) else { return }
+        guard connections.wait(until: min(deadline, nextConnect)) else { return noteSilence() }
         ready = (0, now())
         _ = try handleNextReady(answer)
     }
 
     func close() {
         for slot in links.indices { connections.close(slot) }
+    }
+
+    private func noteSilence() {
+        let now = now()
+        if !requests.contains(where: \.isOpen) { ready.time = now }
+        if now > ready.time + Self.silenceNanoseconds { watch?.doubt() }
+    }
+
+    /// Moves the connections that are not at the leader. Their requests end first, unless their server hangs.
+    private func follow(_ watch: LeaderWatch) {
+        followed = watch.version
+        let wanted = watch.wanted
+        guard wanted != nil || links.contains(where: \.isLeaving) else { return }
+        let busy = Set(requests.lazy.filter(\.isOpen).map(\.slot))
+        for slot in links.indices where links[slot].isLeaving || wanted ?? links[slot].endpoint != links[slot].endpoint
+        {
+            withdraw(slot)
+            links[slot].isLeaving = true
+            guard !busy.contains(slot) || watch.isHung(links[slot].endpoint) else {
+                followed = nil
+                continue
+            }
+            if busy.contains(slot) { problem = "\(route.endpoints[links[slot].endpoint]) no longer answers" }
+            reconnect(slot, to: wanted ?? links[slot].endpoint, after: 0)
+        }
     }
 
     private func noteOutput(_ slot: Int) {
@@ -153,12 +188,16 @@ final class SocketWire: Wire {
 
     private func receive(_ slot: Int, _ answer: (Int, Reply, UInt64) throws -> Void) throws {
         let (connection, endpoint, time) = (connections[slot], links[slot].endpoint, ready.time)
+        let isKept = !links[slot].isLeaving
         var thrown: (any Error)?
         do {
             let count = try links[slot].dialect?.receive(connection.received) { client, reply in
                 requests[client].isOpen = false
-                free[endpoint].append(slot)
-                freeCount += 1
+                if isKept {
+                    free[endpoint].append(slot)
+                    freeCount += 1
+                }
+                if case .tryAgain = reply { watch?.doubt() }
                 do { try answer(client, reply, time) } catch { thrown = thrown ?? error }
             }
             connection.consume(bytes: count ?? 0)
@@ -174,18 +213,28 @@ final class SocketWire: Wire {
     private func fail(_ slot: Int, _ reason: String? = nil) {
         let endpoint = links[slot].endpoint
         problem = connections[slot].tlsRefusal ?? "the connection to \(route.endpoints[endpoint]) \(reason ?? "failed")"
+        watch?.doubt(endpoint)
+        if route.keepsEndpoints { return reconnect(slot, to: endpoint, after: Self.pauseNanoseconds.same) }
+        reconnect(slot, to: (endpoint + 1) % free.count, after: Self.pauseNanoseconds.next)
+    }
+
+    /// Lets a connection take no more requests.
+    private func withdraw(_ slot: Int) {
+        guard links[slot].dialect != nil, !links[slot].isLeaving else { return }
+        freeCount -= free[links[slot].endpoint].count { $0 == slot }
+        free[links[slot].endpoint].removeAll { $0 == slot }
+    }
+
+    private func reconnect(_ slot: Int, to endpoint: Int, after pause: UInt64) {
+        withdraw(slot)
         connections.close(slot)
         if links[slot].dialect != nil {
-            links[slot].dialect = nil
-            freeCount -= free[endpoint].count { $0 == slot }
-            free[endpoint].removeAll { $0 == slot }
             for client in requests.indices where requests[client] == (slot, true) {
                 requests[client].isOpen = false
                 lost.append(client)
             }
         }
-        if !route.keepsEndpoints { links[slot].endpoint = (endpoint + 1) % free.count }
-        links[slot].connectAt = now() + (route.keepsEndpoints ? Self.pauseNanoseconds.same : Self.pauseNanoseconds.next)
+        links[slot] = Link(endpoint: endpoint, connectAt: now() + pause, wasOpen: links[slot].wasOpen)
         nextConnect = min(nextConnect, links[slot].connectAt)
     }
 

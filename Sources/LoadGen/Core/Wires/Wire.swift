@@ -66,6 +66,8 @@ package struct Route: Sendable {
     package var stream: String = ""
     /// Whether a broken connection waits for its server to return. Otherwise it moves on to the next endpoint.
     package var keepsEndpoints: Bool = false
+    /// Says which of the endpoints to use; nil for all.
+    package var watch: LeaderWatch?
     /// The clock and the sockets.
     package var host: any LoopHost = SystemHost()
 
@@ -74,9 +76,12 @@ package struct Route: Sendable {
         self.endpoints = endpoints
     }
 
+    /// The places in `endpoints` to which a load connects first.
+    package var firstEndpoints: [Int] { watch?.wanted.map { [$0] } ?? Array(endpoints.indices) }
+
     func open(clients: Int, giveUpSeconds: Double) throws(LoadGenError) -> any Wire {
         precondition(!endpoints.isEmpty, "a load needs somewhere to go")
-        let usual = language == .grpc || language == .etcd ? endpoints.count : clients
+        let usual = language == .grpc || language == .etcd ? firstEndpoints.count : clients
         let count = min(clients, connections ?? usual)
         func sockets(
             _ handshake: Connection.Handshake, _ dialect: @escaping () -> any Dialect

@@ -255,7 +255,8 @@ package final class Suite {
 
     func readFromFollowers() throws(LoadGenError) {
         guard let leader = try target.leaderRoute(nil) else { return }
-        let followers = target.respEndpoints.filter { !leader.endpoints.contains($0) }
+        let leading = leader.firstEndpoints.map { leader.endpoints[$0] }
+        let followers = target.respEndpoints.filter { !leading.contains($0) }
         guard !followers.isEmpty else { return }
         try readKeys("kv_read_follower", keyValuePlan(Route(.resp, followers), "the followers", plan.readSeconds))
     }

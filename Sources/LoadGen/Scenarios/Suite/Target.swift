@@ -96,15 +96,25 @@ package enum Target {
     }
 
     /// Returns the route to the leader of the keys, to which the other nodes forward; nil if the leader is unknown.
+    /// In a running cluster, the route follows a new leader.
     func leaderRoute(_ wire: WireProtocol?) throws(LoadGenError) -> Route? {
         switch self {
         case .embedded(let cluster):
             let node = cluster.nodes[try cluster.waitForLeader()]
             return Self.route(wire, [(node.resp, node.http, node.grpc)])
         case .running(let cluster):
-            if wire ?? .resp == .resp { return try cluster.keyLeader().map { Route(.resp, [$0]) } }
-            let route = try cluster.leadingMember().map { Self.route(wire, [Self.addresses(of: $0)]) }
-            return route?.endpoints.isEmpty == false ? route : nil
+            let members = cluster.members.map(Self.addresses).filter { !Self.route(wire, [$0]).endpoints.isEmpty }
+            guard let leader = try cluster.leadingMember().map(Self.addresses) else { return nil }
+            let addresses = members.compactMap(\.grpc)
+            guard addresses.count == members.count, members.count > 1,
+                let place = addresses.firstIndex(where: { $0 == leader.grpc })
+            else {
+                let route = Self.route(wire, [leader])
+                return route.endpoints.isEmpty ? nil : route
+            }
+            var route = Self.route(wire, members)
+            route.watch = LeaderWatch(addresses, leader: place)
+            return route
         case .scripted(let address): return Route(.resp, [address])
         case .foreign: return nil
         }
