@@ -91,6 +91,8 @@ import Testing
             let names = RemoteWrite.labels(of: sample).map(\.key)
             #expect(names == names.sorted() && Set(names).isSuperset(of: ["__name__", "job", "instance", "scenario"]))
         }
+        metrics.generator = "00c0ffee"
+        #expect(metrics.samples.allSatisfy { $0.labels["generator"] == "00c0ffee" })
     }
 
     @Test func aHeartbeatTellsTheSizeOfTheKeys() {

@@ -73,7 +73,7 @@ enum SoakScenario {
     private static let recordsPerBatch: Int = 50
 
     static func run(
-        _ plan: SoakPlan, on cluster: EmbeddedCluster, progress: LoadCore.Progress
+        _ plan: SoakPlan, on cluster: EmbeddedCluster, live: LiveCounters, progress: LoadCore.Progress
     ) throws(LoadGenError) -> SoakOutcome {
         var ingest = IngestPlan(
             endpoints: plan.endpoints, topic: plan.topic, partitions: plan.partitions, warmupSeconds: 0,
@@ -81,7 +81,7 @@ enum SoakScenario {
         ingest.settings = ["retention.bytes": "\(plan.retentionBytes)", "segment.bytes": "\(plan.segmentBytes)"]
         ingest.shape = BatchShape(recordBytes: plan.recordBytes...plan.recordBytes, records: recordsPerBatch)
         (ingest.readers, ingest.batchesInFlight) = (1, IngestPlan.batchesInFlightPaced)
-        let (topics, control, live) = (try TopicLoad(ingest), LoopControl(), LiveCounters())
+        let (topics, control) = (try TopicLoad(ingest), LoopControl())
         let load = LoopThread(control) {
             var topics = topics
             return try topics.run(rate: Double(plan.bytesPerSecond / plan.recordBytes), control: control, live: live)

@@ -65,8 +65,8 @@ package final class SeriesRecorder: Sendable {
     }
 
     /// Sets the labels of the live metrics.
-    package func identify(_ identity: RunIdentity) {
-        state.withLock { $0.metrics.identity = identity }
+    package func identify(_ identity: RunIdentity, generator: String?) {
+        state.withLock { ($0.metrics.identity, $0.metrics.generator) = (identity, generator) }
     }
 
     /// The current totals, updated at least once a second.

@@ -39,6 +39,8 @@ public struct LiveMetrics: Sendable {
 
     /// The labels of every sample. No samples are exported while this is nil.
     public var identity: RunIdentity?
+    /// Tells this generator from others that load the same cluster; nil if it is alone.
+    package var generator: String?
     private var scenarios: [Scenario] = []
     private var processes: [Process] = []
 
@@ -100,7 +102,8 @@ public struct LiveMetrics: Sendable {
     }
 
     private var families: [Family] {
-        guard let identity = identity?.metricLabels else { return [] }
+        guard var identity = identity?.metricLabels else { return [] }
+        if let generator { identity.append(("generator", generator)) }
         return [
             operations(identity), activity(identity), latencies(identity, "response"), latencies(identity, "service"),
         ]

@@ -152,19 +152,20 @@ struct PushGateway: MetricsReceiver {
     var name: String { "the Pushgateway at \(url)" }
 
     func request(_ metrics: LiveMetrics, at time: WallTime) throws -> HTTPClient.Request? {
-        try request(metrics.text)
+        try request(metrics.text, of: metrics.generator)
     }
 
     func lastRequest(_ metrics: LiveMetrics, results: String, at time: WallTime) throws -> HTTPClient.Request? {
-        try request(results)
+        try request(results, of: metrics.generator)
     }
 
-    /// Replaces the group of this machine.
-    private func request(_ text: String) throws -> HTTPClient.Request? {
+    /// Replaces the group of this machine, or of one of its generators.
+    private func request(_ text: String, of generator: String?) throws -> HTTPClient.Request? {
         guard !text.isEmpty else { return nil }
         let host = ProcessInfo.processInfo.hostName.addingPercentEncoding(withAllowedCharacters: .alphanumerics) ?? ""
+        let group = (host.isEmpty ? "unknown" : host) + (generator.map { "/generator/\($0)" } ?? "")
         return try url.request(
-            .PUT, path: "/metrics/job/loadgen/instance/\(host.isEmpty ? "unknown" : host)",
+            .PUT, path: "/metrics/job/loadgen/instance/\(group)",
             headers: ["Content-Type": "text/plain; version=0.0.4"], body: .string(text))
     }
 }

@@ -13,10 +13,10 @@ extension Suite {
     func soak(_ cluster: EmbeddedCluster) throws(LoadGenError) {
         let soak = SoakPlan(
             endpoints: target.grpcEndpoints, topic: "soak-\(codec.tagText)", seconds: plan.chaosSeconds)
-        progress.begin(
+        let live = begin(
             "soak", "\(NumberText.rate(Double(soak.bytesPerSecond))) B/s, short retention", seconds: soak.seconds,
-            live: nil)
-        let outcome = try SoakScenario.run(soak, on: cluster, progress: progress)
+            loop: .open)
+        let outcome = try SoakScenario.run(soak, on: cluster, live: live, progress: progress)
         let expected = Double(soak.bytesPerSecond / soak.recordBytes) * soak.seconds
         record.check(
             "soak_load", passed: Double(outcome.records) > expected / 2,

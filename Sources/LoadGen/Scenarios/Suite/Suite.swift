@@ -102,7 +102,6 @@ package final class Suite {
     private func measure() throws(LoadGenError) {
         if target.cluster == nil { label(promised: report.identity.durability) }
         if let cluster = target.running {
-            progress.recorder.identify(report.identity)
             progress.say(
                 "the members are \(cluster.grpcEndpoints.joined(separator: ", ")). This run writes "
                     + "topics that end with -\(codec.tagText) and keys that begin with \(codec.tagText), as fast as "
@@ -155,7 +154,6 @@ package final class Suite {
             ($0.engine, $0.transport, $0.fault) = (facts.engine, facts.transport, facts.fault)
         }
         label(promised: facts.durability)
-        progress.recorder.identify(report.identity)
     }
 
     private func label(promised: String) {
@@ -163,6 +161,7 @@ package final class Suite {
         if target.foreign != nil { asked.isKafkaToStrata = false }
         let durability = asked.label(promised: promised, nodes: report.nodes)
         record.identify(started: started) { $0.durability = durability }
+        progress.recorder.identify(report.identity, generator: plan.workload?.meeting == nil ? nil : codec.tagText)
     }
 
     private func closeWatch() {
