@@ -155,7 +155,10 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
                 let values = refused > 0 ? point.response.histogram.flatMap { try? LatencyHistogram(encoded: $0) } : nil
                 let past = values.map { min(Double($0.value(at: moved)) / 1e9, point.response.maximum) }
                 let seconds = max(point.response.upperBound(at: quantile), past ?? point.response.upperBound(at: moved))
-                return condition.miss(seconds: seconds, of: point.response)
+                let (miss, count) = (condition.miss(seconds: seconds, of: point.response), point.response.count)
+                // Ten latencies must lie beyond a percentile.
+                guard count > 0, quantile < 1, Double(count) < (10 / (1 - quantile)).rounded() else { return miss }
+                return miss.map { $0 + ", but \(count) latencies are too few for it; use a longer --duration" }
             case .mean: return condition.miss(seconds: point.response.mean / (1 - refused), of: point.response)
             case .errors:
                 return share <= condition.limit
