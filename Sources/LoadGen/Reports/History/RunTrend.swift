@@ -97,7 +97,7 @@ public enum RunTrend {
         if few > 0 {
             lines.append(
                 "Not compared: \(NumberText.counted(few, "run")). A series needs \(runsMin) runs that are alike.")
-            let names = ComparableRuns.differences(among: selected).filter { !ignored.contains($0) }
+            let names = ComparableRuns.differences(among: selected).filter { !(ignored + ["side"]).contains($0) }
             if !names.isEmpty {
                 lines.append("The runs differ in \(names.joined(separator: ", ")). Give --ignore what does not matter.")
             }
