@@ -15,11 +15,11 @@ extension ProcessTests {
                 "LoadGen chaos --duration 3 --no-write --debug-ok --seed 1 2>&1", folder: folder.path,
                 seconds: Self.runSecondsMax)
             #expect(result.status == 0, "\(result.output)")
-            #expect(result.output.contains("linearizable: yes"), "\(result.output)")
-            #expect(result.output.contains(" reads: no anomaly"), "\(result.output)")
-            #expect(result.output.contains(" stale answers: no anomaly"), "\(result.output)")
-            #expect(result.output.contains(" stale holders refused: no anomaly"), "\(result.output)")
-            #expect(result.output.contains(": 0 lost, 0 corrupt"), "\(result.output)")
+            #expect(result.output.unwrapped.contains("linearizable: yes"), "\(result.output)")
+            #expect(result.output.unwrapped.contains(" reads: no anomaly"), "\(result.output)")
+            #expect(result.output.unwrapped.contains(" stale answers: no anomaly"), "\(result.output)")
+            #expect(result.output.unwrapped.contains(" stale holders refused: no anomaly"), "\(result.output)")
+            #expect(result.output.unwrapped.contains(": 0 lost, 0 corrupt"), "\(result.output)")
         }
 
         /// Injects clock jumps, partitions that close connections, and pauses.
@@ -30,8 +30,8 @@ extension ProcessTests {
                     + "clock-back,partition-closed,pause 2>&1",
                 folder: folder.path, seconds: Self.runSecondsMax)
             #expect(result.status == 0, "\(result.output)")
-            #expect(result.output.contains("unavailability: longest time"), "\(result.output)")
-            #expect(result.output.contains(": 0 lost, 0 corrupt"), "\(result.output)")
+            #expect(result.output.unwrapped.contains("unavailability: longest time"), "\(result.output)")
+            #expect(result.output.unwrapped.contains(": 0 lost, 0 corrupt"), "\(result.output)")
         }
 
         /// The run waits for its leases and watchers, so a slow machine only makes the history shorter.
@@ -42,10 +42,10 @@ extension ProcessTests {
                     + "--log-retained 65536 2>&1",
                 folder: folder.path, seconds: Self.runSecondsMax)
             #expect(result.status == 0, "\(result.output)")
-            #expect(result.output.contains(" events: no anomaly"), "\(result.output)")
-            #expect(!result.output.contains("keyspace: 0 commits"), "\(result.output)")
-            #expect(!result.output.contains(", 0 events"), "\(result.output)")
-            #expect(result.output.contains(" stale holders refused: no anomaly"), "\(result.output)")
+            #expect(result.output.unwrapped.contains(" events: no anomaly"), "\(result.output)")
+            #expect(!result.output.unwrapped.contains("keyspace: 0 commits"), "\(result.output)")
+            #expect(!result.output.unwrapped.contains(", 0 events"), "\(result.output)")
+            #expect(result.output.unwrapped.contains(" stale holders refused: no anomaly"), "\(result.output)")
         }
 
         @Test func partitionsFindLeadersAfterAKillAndARestart() throws {
@@ -54,7 +54,7 @@ extension ProcessTests {
                 "LoadGen partitions --partitions 60 --duration 0.5 --no-write --debug-ok 2>&1", folder: folder.path,
                 seconds: Self.runSecondsMax)
             #expect(result.status == 0, "\(result.output)")
-            #expect(result.output.contains("60 partitions each had a record"), "\(result.output)")
+            #expect(result.output.unwrapped.contains("60 partitions each had a record"), "\(result.output)")
         }
     }
 }

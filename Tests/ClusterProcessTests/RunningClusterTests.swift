@@ -47,8 +47,10 @@ extension ProcessTests {
             #expect(warnings.count == 1 && warnings[0].contains("the Pushgateway"), "\(warnings)")
             #expect(run.errors.contains("removed the leftovers of a killed run"), "\(run.errors)")
             #expect(run.errors.contains("This run writes topics that end with"), "\(run.errors)")
-            #expect(run.output.contains("3 nodes, external · disk "), "\(run.output)")
-            #expect(!run.output.contains("unknown ·") && run.output.contains(" · strata "), "\(run.output)")
+            #expect(run.output.unwrapped.contains("3 nodes, external · disk "), "\(run.output)")
+            #expect(
+                !run.output.unwrapped.contains("unknown ·") && run.output.unwrapped.contains(" · strata "),
+                "\(run.output)")
             try? eventually("the first node has applied the removal") { try contents(of: cluster) == before }
             let after = try contents(of: cluster)
             #expect(after.keys == before.keys)
@@ -102,8 +104,8 @@ extension ProcessTests {
                 "\(command) --clients 8 --warmup 0 --duration 0.5 --no-write --endpoints :\(cluster.nodes[0].grpc)",
                 in: cluster)
             #expect(run.status == 0 && run.output.unwrapped.contains("over gRPC"), "\(run.output)\(run.errors)")
-            #expect(run.output.contains("200 keys and 0 records read back"), "\(run.output)")
-            #expect(run.output.contains(": 0 lost, 0 corrupt"), "\(run.output)")
+            #expect(run.output.unwrapped.contains("200 keys and 0 records read back"), "\(run.output)")
+            #expect(run.output.unwrapped.contains(": 0 lost, 0 corrupt"), "\(run.output)")
             try eventually("the keys are removed") { try contents(of: cluster) == before }
         }
 

@@ -16,7 +16,9 @@ extension ProcessTests {
             let run = try Program.shell(
                 "\(before)LoadGen \(line) --nodes \(nodes) --warmup 0 --duration \(seconds) --no-write --debug-ok",
                 folder: cluster.folder.path)
-            guard seconds < 8, run.output.contains(/[ "]0 (ok, 0 not done, 0 unknown|committed)/) else { return run }
+            guard seconds < 8, run.output.unwrapped.contains(/[ "]0 (ok, 0 not done, 0 unknown|committed)/) else {
+                return run
+            }
             return try loadGen(line, before: before, nodes: nodes, seconds: 4 * seconds)
         }
 
@@ -28,7 +30,9 @@ extension ProcessTests {
         func keysGoByEachProtocol(workload: String, title: String) throws {
             let run = try loadGen("run \(workload) --keys 200 --clients 8")
             #expect(run.status == 0 && run.output.unwrapped.contains(title), "\(run.output)\(run.errors)")
-            #expect(run.output.contains(": 0 lost, 0 corrupt") && !run.output.contains(" 0 keys and"), "\(run.output)")
+            #expect(
+                run.output.unwrapped.contains(": 0 lost, 0 corrupt") && !run.output.unwrapped.contains(" 0 keys and"),
+                "\(run.output)")
         }
 
         @Test(arguments: ["resp", "http", "grpc", "etcd"])
@@ -51,7 +55,8 @@ extension ProcessTests {
                 run.status == 0 && run.output.unwrapped.contains("2 topics of 2 partitions"),
                 "\(run.output)\(run.errors)")
             #expect(
-                run.output.contains(": 0 lost, 0 corrupt") && !run.output.contains("and 0 records"), "\(run.output)")
+                run.output.unwrapped.contains(": 0 lost, 0 corrupt") && !run.output.unwrapped.contains("and 0 records"),
+                "\(run.output)")
         }
 
         @Test(arguments: [
@@ -87,8 +92,12 @@ extension ProcessTests {
         func transactionsGoByEachProtocol(name: String) throws {
             let shape = "--partitions 2 --batch 2 --transaction-records 5 --aborts 30 --seed 1"
             let run = try loadGen("run transact --protocol \(name) \(shape) --json")
-            #expect(run.status == 0 && run.output.contains("no transaction is left open"), "\(run.output)\(run.errors)")
-            #expect(run.output.contains("0 unknown (0 read)") && run.output.contains("no anomaly"), "\(run.output)")
+            #expect(
+                run.status == 0 && run.output.unwrapped.contains("no transaction is left open"),
+                "\(run.output)\(run.errors)")
+            #expect(
+                run.output.unwrapped.contains("0 unknown (0 read)") && run.output.unwrapped.contains("no anomaly"),
+                "\(run.output)")
             // The count depends on the machine's speed. Each commit must have brought exactly its five records.
             let report = try JSONReport.decode(run.output)
             let verdict = try #require(report.checks.first { $0.check == "transactions_atomic" }).detail
