@@ -41,7 +41,8 @@ import Testing
         #expect(Self.point().response.value(at: 0.999) == nil)
         #expect(try !Objective(parsing: "p99.9<40ms").misses(of: Self.point()).isEmpty)
         #expect(try Objective(parsing: "p99.9<60ms").misses(of: Self.point()).isEmpty)
-        #expect(try Objective(parsing: "p99.99<40ms").misses(of: Self.point()).first?.contains("too few") == true)
+        let misses = try Objective(parsing: "p99.9<40ms").misses(of: Self.point(failed: 0))
+        #expect(misses.first?.contains("1000 latencies are too few") == true, "\(misses)")
     }
 
     @Test(arguments: [
