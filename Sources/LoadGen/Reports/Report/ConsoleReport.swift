@@ -12,7 +12,7 @@ public enum ConsoleReport {
         let passed = "\(report.checks.count(where: \.passed))/\(report.checks.count) checks"
         var verdict = [RunVerdict(report, isListed: true).message] + RunVerdict.findings(report).map { "  " + $0 }
         verdict += report.failureLines.filter { !verdict[0].contains($0) }.map { "  " + $0 }
-        let run = ["run \(report.run)", "  \(word(for: report)) (\(passed)), \(NumberText.fixed(report.seconds, 0)) s"]
+        let run = ["run \(report.run)  \(word(for: report)) (\(passed)), \(NumberText.fixed(report.seconds, 0)) s"]
         var parts = [
             Terminal.wrapped(RunAnswer(report).lines), sections.headline?.text ?? "", Terminal.wrapped(verdict),
         ]
