@@ -256,6 +256,18 @@ import Testing
         }
     }
 
+    @Test func aNodeWithoutAReplicaNamesASilentLeaderAgainAtOnce() throws {
+        let scene = try Scene(seed: 13, nodes: 3, replicas: [[1]])
+        // A leader repeats its announcements every 5 s, which could hide the fault once.
+        for _ in 0..<3 {
+            scene.cluster.nodes[0].pausedUntil = scene.world.now + Self.second / 2
+            scene.world.run(for: Self.second * 4 / 10)
+            #expect(try scene.partitions(at: 2)[0].isLeaderLost)
+            scene.world.run(for: Self.second * 3 / 10)
+            #expect(try !scene.partitions(at: 2)[0].isLeaderLost)
+        }
+    }
+
     @Test func aRemovedNodeReportsNoLossOfTheMajority() throws {
         let cluster = try SimulatedCluster(seed: 13, size: 4)
         cluster.world.run(for: 4 * Self.second)

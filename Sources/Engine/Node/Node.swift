@@ -224,7 +224,7 @@ package final class Node {
             inbox.post(.propose(.controller, Proposal(command)))
         }
         host.observeCalls { [unowned host] in keeper.noteCall(of: $0, on: host) }
-        host.observeLosses { statuses.noteLoss(of: $0) }
+        host.observeLosses { statuses.note(isLost: $1, $0) }
         host.lookUpLeaders { statuses.leader(of: $0) }
     }
 

@@ -85,7 +85,7 @@ extension ClusterHost {
 
     /// Handles the loss of a peer or of the connection to it.
     func lose(_ peer: NodeID) {
-        context.callbacks.lossObserver(peer)
+        context.callbacks.lossObserver(peer, true)
         leaderships.replace(peer)
         for group in groups.all where group.core.role == .leader && group.ask({ $0.matchIndex(of: peer) }) != nil {
             group.step(.unreachable(peer))

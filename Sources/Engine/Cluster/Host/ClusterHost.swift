@@ -168,8 +168,10 @@ package final class ClusterHost: HostPart {
         context.callbacks.targetsReached = targetsReached
     }
 
-    /// Calls `observer` with each peer that is lost from now on.
-    package func observeLosses(_ observer: @escaping (NodeID) -> Void) { context.callbacks.lossObserver = observer }
+    /// Calls `observer` with each peer that is lost from now on, and with each that ends its silence.
+    package func observeLosses(_ observer: @escaping (NodeID, _ isLost: Bool) -> Void) {
+        context.callbacks.lossObserver = observer
+    }
 
     /// Calls `observer` for each message of Raft whose group does not run here.
     package func observeCalls(_ observer: @escaping (GroupID) -> Void) { context.callbacks.callObserver = observer }
@@ -362,7 +364,7 @@ final class HostCallbacks {
     fileprivate(set) var outageObserver: (GroupID, GroupOutage?) -> Void = { _, _ in }
     fileprivate(set) var leaderObserver: (LedGroup, _ leader: NodeID) -> Void = { _, _ in }
     fileprivate(set) var targetsReached: ([ReachedTarget]) -> Void = { _ in }
-    fileprivate(set) var lossObserver: (NodeID) -> Void = { _ in }
+    fileprivate(set) var lossObserver: (NodeID, _ isLost: Bool) -> Void = { _, _ in }
     fileprivate(set) var callObserver: (GroupID) -> Void = { _ in }
     fileprivate(set) var leaderOf: (GroupID) -> NodeID? = { _ in nil }
     fileprivate(set) var mendNodeFiles: @Sendable () throws -> [String] = { [] }

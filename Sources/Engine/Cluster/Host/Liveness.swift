@@ -74,7 +74,7 @@ final class Liveness: HostPart {
         // A peer that is new or back should learn of this node's lag or full disk before it relies on this node. Its
         // answer shows its clock.
         if !isAlive(peer), lags || context.isDiskLow || settings.clock != nil { sendEcho(to: peer) }
-        peers.hear(peer, now: now)
+        if peers.hear(peer, now: now) { context.callbacks.lossObserver(peer, false) }
     }
 
     func passOver(_ peer: NodeID) { peers.passOver(peer, now: now) }

@@ -72,15 +72,15 @@ struct PeerWatch {
 
     func lacksController(_ id: NodeID) -> Bool { peers.contains { $0.id == id && $0.lacksController } }
 
-    /// Anything from a peer shows that its node is alive.
-    mutating func hear(_ id: NodeID, now: UInt64) {
-        if let position = peers.firstIndex(where: { $0.id == id }) {
-            if peers[position].isLost { peers[position].lastAnswer = now }
-            peers[position].lastContact = now
-            peers[position].isLost = false
-        } else {
+    /// Anything from a peer shows that its node is alive. Returns whether it was lost by its silence.
+    @discardableResult mutating func hear(_ id: NodeID, now: UInt64) -> Bool {
+        guard let position = peers.firstIndex(where: { $0.id == id }) else {
             peers.append(Peer(id: id, lastContact: now, lastAnswer: now))
+            return false
         }
+        if peers[position].isLost { peers[position].lastAnswer = now }
+        peers[position].lastContact = now
+        return exchange(&peers[position].isLost, with: false)
     }
 
     /// Forgets a peer whose connection has ended, so that its silence is not reported as a second loss.

@@ -67,10 +67,11 @@ package final class StatusTable: Sendable {
         newestLeader(of: group).flatMap { $0.isLost ? nil : $0.leader }
     }
 
-    /// Records that contact with a peer is lost. Its announcements stay as hints, because clients may still reach it.
-    package func noteLoss(of peer: NodeID) {
+    /// Records that contact with a peer is lost or back. A lost peer's announcements stay as hints, because clients may
+    /// still reach it.
+    package func note(isLost: Bool, _ peer: NodeID) {
         leaderTable.withLock { table in
-            table = table.mapValues { ($0.term, $0.leader, $0.isLost || $0.leader == peer) }
+            table = table.mapValues { ($0.term, $0.leader, $0.leader == peer ? isLost : $0.isLost) }
         }
     }
 
