@@ -60,6 +60,29 @@ import Testing
         #expect(tries <= Self.partitions, "\(tries) candidacies for a third of \(Self.partitions) groups")
     }
 
+    /// The partitions that a node leads, with their terms.
+    private func terms(on node: SimulatedNode) -> [GroupID: Term] {
+        let led = (node.node?.statuses.all ?? []).filter { $0.group >= .firstPartition && $0.status.role == .leader }
+        return Dictionary(uniqueKeysWithValues: led.map { ($0.group, $0.status.term) })
+    }
+
+    @Test(arguments: [false, true]) func aShortSilenceMovesNoPartitionAndALongOneMovesAll(areAwake: Bool) throws {
+        let cluster = try cluster(seed: 3)
+        let (silent, before) = (cluster.nodes[0], cluster.nodes.map(terms))
+        #expect(before[0].count == Self.partitions / 3)
+        if areAwake {
+            silent.node?.broker.describe(topics: ["many"], waitMilliseconds: 0) { _ in }
+            cluster.world.run(for: Self.second / 10)
+            #expect(silent.counters?.groupsAwake.load(ordering: .relaxed) ?? 0 >= before[0].count)
+        }
+        silent.pausedUntil = cluster.world.now + Self.second * 7 / 10
+        cluster.world.run(for: 3 * Self.second)
+        #expect(cluster.nodes.map(terms) == before)
+        silent.pausedUntil = .max
+        cluster.world.run(for: 3 * Self.second)
+        #expect(cluster.nodes.dropFirst().reduce(0) { $0 + terms(on: $1).count } == Self.partitions)
+    }
+
     @Test func allGroupsFindLeadersAfterAFullRestart() throws {
         let cluster = try cluster(seed: 2)
         for node in cluster.nodes { node.crash() }

@@ -13,8 +13,11 @@ extension RaftCore {
             return
         }
         expireForwardedReads(&ready)
-        if electionElapsed >= electionTimeout { electionTimedOut(reader, &ready) }
+        if electionElapsed >= electionTimeout + patienceTicks { electionTimedOut(reader, &ready) }
     }
+
+    /// See ``Pace/patienceTicks``.
+    var patienceTicks: Int { leader == nil ? 0 : pace.patienceTicks }
 
     /// Handles the election timeout, which is at least the loss time if a leader is known. A member that may not
     /// campaign forgets its leader; otherwise it would refuse other candidates forever.
@@ -58,7 +61,7 @@ extension RaftCore {
     private mutating func tickLeader<Log: LogReader>(_ reader: borrowing Log, _ ready: inout Ready) {
         heartbeatElapsed += 1
         lease.tick(settings)
-        if electionElapsed >= pace.lossTicks {
+        if electionElapsed >= pace.lossTicks + patienceTicks {
             electionElapsed = 0
             transferTarget = nil
             if settings.checkQuorum && !checkQuorum() && !Mutant.isOn(.noQuorumCheck) {
@@ -66,6 +69,8 @@ extension RaftCore {
                 return
             }
             leaveJointIfDue(reader, &ready)
+        } else if electionElapsed >= pace.lossTicks, transferTarget != nil {
+            transferLeadership(to: id, reader, &ready)
         }
         if sleepIfIdle(&ready) { return }
         if heartbeatElapsed >= settings.heartbeatTicks { broadcastHeartbeat(&ready) }
@@ -80,12 +85,13 @@ extension RaftCore {
     /// How many of the next ticks only advance timers. A host may hold them back until the next input.
     package var quietTicks: Int {
         guard !isAsleep, recovery == nil, stallTicksLeft == 0, !settings.leaseReads, reads.count == 0 else { return 0 }
-        guard role == .leader else { return max(electionTimeout - electionElapsed - 1, 0) }
+        guard role == .leader else { return max(electionTimeout + patienceTicks - electionElapsed - 1, 0) }
         for slot in progress.indices where progress[slot].id != id && progress[slot].canBumpCommit(commitIndex) {
             return 0
         }
         let untilSleep = settings.quiesceTicks == 0 ? Int.max : settings.quiesceTicks - idleTicks
-        return max(min(settings.heartbeatTicks - heartbeatElapsed, pace.lossTicks - electionElapsed, untilSleep) - 1, 0)
+        let untilCheck = pace.lossTicks + (transferTarget == nil ? patienceTicks : 0) - electionElapsed
+        return max(min(settings.heartbeatTicks - heartbeatElapsed, untilCheck, untilSleep) - 1, 0)
     }
 
     /// True when a majority was heard from since the last check.

@@ -28,7 +28,7 @@ extension RaftCore {
 
     /// Whether this member refuses votes because it had contact with a leader within the loss time (thesis §4.2.3).
     var isInLease: Bool {
-        isPromised || (settings.checkQuorum && leader != nil && electionElapsed < pace.lossTicks)
+        isPromised || (settings.checkQuorum && leader != nil && electionElapsed < pace.lossTicks + patienceTicks)
     }
 
     /// Moves to the message's term where the kind calls for it; false when the message is to be ignored.

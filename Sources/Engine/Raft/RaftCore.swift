@@ -78,6 +78,9 @@ public struct RaftCore: Hashable, Sendable {
         public var lossTicks: Int
         /// As ``Settings/retryTicks``.
         public var retryTicks: Range<Int>
+        /// The ticks by which a known leader, or its majority, may be silent for longer than the loss time. Elections
+        /// and transfers don't wait longer.
+        package var patienceTicks: Int = 0
 
         /// Creates a pace with the configured timeouts.
         public init(_ settings: Settings) {

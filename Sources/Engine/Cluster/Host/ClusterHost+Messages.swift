@@ -84,10 +84,11 @@ extension ClusterHost {
     }
 
     /// Handles the loss of a peer or of the connection to it.
-    func lose(_ peer: NodeID) {
-        context.callbacks.lossObserver(peer, true)
-        leaderships.replace(peer)
-        for group in groups.all where group.core.role == .leader && group.ask({ $0.matchIndex(of: peer) }) != nil {
+    func lose(_ peer: NodeID, sparingPartitions: Bool = false) {
+        if !sparingPartitions { context.callbacks.lossObserver(peer, true) }
+        let told = sparingPartitions ? Array(groups.all.prefix { $0.id < .firstPartition }) : groups.all
+        leaderships.replace(peer, in: told)
+        for group in told where group.core.role == .leader && group.ask({ $0.matchIndex(of: peer) }) != nil {
             group.step(.unreachable(peer))
         }
         for group in groups.withSnapshots { group.snapshots?.abandonTransfers(with: peer, in: group) }

@@ -217,7 +217,7 @@ extension ClusterHost {
         let isHeartbeatDue = ticks.isHeartbeatDue(
             thenAfter: schedule.awake.isEmpty ? TickClock.idleHeartbeatTicks : settings.raft.heartbeatTicks)
         if isHeartbeatDue { sendHeartbeats() }
-        for peer in liveness.drainSilent() { lose(peer) }
+        for (peer, sparesPartitions) in liveness.drainSilent() { lose(peer, sparingPartitions: sparesPartitions) }
         liveness.watchStorage()
         if disks.watchDisks() { reconciler.noteChange() }
         schedule.dropSleeping()

@@ -212,7 +212,7 @@ package final class ClusterHost: HostPart {
                 group: id, file: log, hardStateFile: hardStateFile, durability: durability, memory: inbox.memory,
                 received: inbox.received),
             hardState: hardState, history: history, machine: machine, context: context, seed: seed)
-        group.setPace(liveness.roundTrips.pace)
+        group.setPace(liveness.pace(of: id))
         groups.add(group, isSealed: hardStateFile.isSettled && log.isEndMarked)
         if group.core.isRecovering { recoveries.watch(group) }
     }

@@ -38,9 +38,9 @@ final class Leaderships: HostPart {
         }
     }
 
-    /// Schedules elections in the groups that a lost peer has led.
-    func replace(_ peer: NodeID) {
-        let orphans = groups.all.filter { $0.core.leader == peer }
+    /// Schedules elections in those of the groups that a lost peer has led.
+    func replace(_ peer: NodeID, in groups: [Group]) {
+        let orphans = groups.filter { $0.core.leader == peer }
         for group in orphans {
             group.step(.forgetLeader)
             let order = heirs(of: group)

@@ -10,6 +10,10 @@ final class Liveness: HostPart {
     /// Nanoseconds without the controller's leader after which the node is not ready, and hands over its groups. An
     /// election is unlikely to take this long. Four loss times apply instead if they are longer.
     static let controllerLossTime: UInt64 = 3_000_000_000
+    /// A node with more groups is crowded: its partitions wait `crowdedTicks` longer for a silent leader or majority. A
+    /// busy node is often silent for a moment, and hundreds of needless elections would make the others silent too.
+    static let uncrowdedGroupsMax: Int = 256
+    static let crowdedTicks: Int = 75
 
     let context: HostContext
     private let groups: GroupTable
@@ -25,6 +29,7 @@ final class Liveness: HostPart {
     private var lagging: [GroupID] = []
     /// Whether this node has told its peers that it lags.
     private var lags: Bool = false
+    private(set) var isCrowded: Bool = false
 
     init(context: HostContext, groups: GroupTable) {
         (self.context, self.groups) = (context, groups)
@@ -84,12 +89,18 @@ final class Liveness: HostPart {
         roundTrips.voidAnswers(of: peer, now: now)
     }
 
-    /// Returns the peers that have just been lost by their silence.
-    func drainSilent() -> [NodeID] {
+    /// Returns the peers that have just been lost by their silence. If the partitions are spared, a peer that stays
+    /// silent is returned again for them.
+    func drainSilent() -> [(peer: NodeID, sparesPartitions: Bool)] {
         // Use 1.5 times the loss time, to let the timers of awake groups decide first.
-        let silent = peers.drainSilent(now: now, limit: lossTime * 3 / 2)
-        for peer in silent { roundTrips.voidAnswers(of: peer, now: now) }
-        return silent
+        let limit = lossTime * 3 / 2
+        let gone = peers.drainDeferred(now: now, limit: limit + UInt64(Self.crowdedTicks) * settings.tickInterval)
+        let silent = peers.drainSilent(now: now, limit: limit)
+        for peer in silent {
+            roundTrips.voidAnswers(of: peer, now: now)
+            if isCrowded { peers.deferLoss(of: peer) }
+        }
+        return gone.map { ($0, false) } + silent.map { ($0, isCrowded) }
     }
 
     /// Reports the loss and the return of a majority of the cluster's voters.
@@ -127,6 +138,13 @@ final class Liveness: HostPart {
     /// The loss time in force, in nanoseconds.
     var lossTime: UInt64 { UInt64(roundTrips.pace.lossTicks) * settings.tickInterval }
 
+    /// The election times of a group.
+    func pace(of group: GroupID) -> RaftCore.Pace {
+        var pace = roundTrips.pace
+        if isCrowded, group >= .firstPartition { pace.patienceTicks = Self.crowdedTicks }
+        return pace
+    }
+
     /// Sends an echo, or the answer to the one that a peer sent at `time`. Both also report this node's health.
     func sendEcho(to peer: NodeID, answering time: UInt64? = nil, isFarewell: Bool = false) {
         let echo = Echo(
@@ -163,8 +181,9 @@ final class Liveness: HostPart {
         judgeClocks()
         context.counters.clockSkewMilliseconds.store(clocks.largestSkew(among: alive), ordering: .relaxed)
         for peer in others where alive.contains(peer) { sendEcho(to: peer) }
-        guard roundTrips.updatePace(alive: alive, settings: settings) else { return }
-        for group in groups.all { group.setPace(roundTrips.pace) }
+        let wasCrowded = exchange(&isCrowded, with: groups.all.count > Self.uncrowdedGroupsMax)
+        guard roundTrips.updatePace(alive: alive, settings: settings) || wasCrowded != isCrowded else { return }
+        for group in groups.all { group.setPace(pace(of: group.id)) }
         publishPace()
     }
 

@@ -9,6 +9,8 @@ struct PeerWatch {
         var lastContact: UInt64
         /// Whether the groups have been told that the peer is lost.
         var isLost = false
+        /// Whether the partitions are still to be told.
+        var isLossDeferred: Bool = false
         /// Until this time, messages between groups go to the peer by a third node.
         var passedOverUntil: UInt64 = 0
         var lacksController: Bool = false
@@ -79,7 +81,7 @@ struct PeerWatch {
             return false
         }
         if peers[position].isLost { peers[position].lastAnswer = now }
-        peers[position].lastContact = now
+        (peers[position].lastContact, peers[position].isLossDeferred) = (now, false)
         return exchange(&peers[position].isLost, with: false)
     }
 
@@ -130,6 +132,22 @@ struct PeerWatch {
             silent.append(peers[position].id)
         }
         return silent
+    }
+
+    /// Makes ``drainDeferred(now:limit:)`` return a lost peer, unless it is heard before.
+    mutating func deferLoss(of id: NodeID) {
+        if let position = peers.firstIndex(where: { $0.id == id }) { peers[position].isLossDeferred = true }
+    }
+
+    /// Returns the peers with a deferred loss that have been silent for more than `limit` nanoseconds, once each.
+    mutating func drainDeferred(now: UInt64, limit: UInt64) -> [NodeID] {
+        var due: [NodeID] = []
+        for position in peers.indices where peers[position].isLossDeferred {
+            guard now > peers[position].lastContact + limit else { continue }
+            peers[position].isLossDeferred = false
+            due.append(peers[position].id)
+        }
+        return due
     }
 
     /// Whether a majority of the voters is alive, when that has changed since the last check; nil when it has not, and
