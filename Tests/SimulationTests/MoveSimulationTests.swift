@@ -129,6 +129,19 @@ import Testing
         #expect(scene.isSettled)
     }
 
+    @Test(arguments: [false, true]) func aBusyNodeHandsOverFourPartitionsASecond(isBusy: Bool) throws {
+        let scene = try Scene(seed: 14, nodes: 2, replicas: Array(repeating: [1, 2], count: 60))
+        try scene.throttle(to: 1 << 30)
+        scene.world.run(for: 10 * Self.second)
+        for step in 0..<12 {
+            if isBusy { scene.cluster.nodes[0].pausedUntil = scene.world.now + 40_000_000 }
+            if step == 2 { try scene.move(Array(repeating: [2, 1], count: 60)) }
+            scene.world.run(for: Self.second / 2)
+        }
+        let handed = try scene.partitions(at: 2).count(where: \.isLedHere)
+        #expect((isBusy ? 16...24 : 60...60).contains(handed))
+    }
+
     @Test func movesPauseWhileWritesAreSlowWhateverTheirRate() throws {
         let scene = try Scene(seed: 12, nodes: 3, replicas: Array(repeating: [1, 2], count: 120))
         try scene.throttle(to: 1 << 30)

@@ -15,6 +15,9 @@ struct MoveSteps {
     /// of milliseconds of processor time however small its partition is, which no rate of bytes can bound.
     static let yieldingAdditionsPerSecond: Double = 2
     static let yieldingAdditionsMax: Double = 8
+    /// The transfers that a node begins in each second while it waits for processors, at any rate. They come together,
+    /// because each makes Kafka's clients ask for the leaders of the whole topic.
+    static let transfersWhenShort: Int = 4
     /// Nanoseconds in which a change of members commits on a cluster that is not overloaded. It takes the way of a
     /// client's write. After a slower one, no move and no transfer begins for ten times the excess, up to `pauseMax`.
     static let calmTime: UInt64 = 100_000_000
@@ -26,16 +29,18 @@ struct MoveSteps {
     private var additions: Double = yieldingAdditionsMax
     private var refreshedAt: UInt64 = 0
     private var givesWay: Bool = false
+    /// The transfers that may still begin in this second.
+    private var transfers: Int = .max
     private var pauseEnd: UInt64 = 0
 
-    /// Whether no step is in flight, and none waits for the end of a pause.
-    var isIdle: Bool { steps.isEmpty && refreshedAt >= pauseEnd }
+    /// Whether no step is in flight, and none waits for a time.
+    var isIdle: Bool { steps.isEmpty && refreshedAt >= pauseEnd && transfers > 0 }
 
     /// The nodes that are being added, once for each partition.
     var newcomers: [NodeID] { steps.compactMap(\.newcomer) }
 
     func admits(_ kind: Kind) -> Bool {
-        guard kind == .change || refreshedAt >= pauseEnd else { return false }
+        guard kind == .change || refreshedAt >= pauseEnd, kind != .transfer || transfers > 0 else { return false }
         return steps.count { $0.kind == kind } < limit && (kind != .addition || !givesWay || additions >= 1)
     }
 
@@ -44,6 +49,8 @@ struct MoveSteps {
     mutating func refresh(_ groups: GroupTable, isShort: Bool) {
         limit = isShort ? Self.countMaxWhenShort : Self.countMax
         givesWay = isShort && groups.context.copyPace.throttle == nil
+        if groups.now / 1_000_000_000 != refreshedAt / 1_000_000_000 { transfers = .max }
+        if isShort { transfers = min(transfers, Self.transfersWhenShort) }
         let seconds = Double(groups.now - exchange(&refreshedAt, with: groups.now)) / 1e9
         additions = min(additions + seconds * Self.yieldingAdditionsPerSecond, Self.yieldingAdditionsMax)
         var slowest: UInt64 = 0
@@ -67,6 +74,7 @@ struct MoveSteps {
             if newcomer != nil { additions = max(additions - 1, 0) }
             steps.append((group.id, newcomer == nil ? .change : .addition, group.context.now, newcomer))
         } else if group.isTransferring {
+            transfers -= 1
             steps.append((group.id, .transfer, group.context.now, nil))
         }
     }
