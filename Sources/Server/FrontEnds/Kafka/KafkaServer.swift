@@ -65,6 +65,9 @@ package final class KafkaServices: Sendable {
     /// Whether some member was silent at this node's last check.
     var isAnyMemberAway: Bool { inbox?.counters.silentMembers.withLock { !$0.isEmpty } ?? false }
 
+    /// See ``HostInbox/shortOfProcessorsUntil``.
+    var isShortOfProcessors: Bool { MonotonicClock.now() < inbox?.shortOfProcessorsUntil.load(ordering: .relaxed) ?? 0 }
+
     /// Empty until the node runs.
     var clusterID: String { engine.current?.broker.clusterID ?? "" }
 

@@ -43,6 +43,7 @@ final class KafkaSession: Sendable {
     /// See ``KafkaContext/end``.
     let end: StreamEnd = StreamEnd()
     let metadataWaits: Mutex<WaitAllowance> = Mutex(WaitAllowance())
+    let fetchPace: Mutex<FetchPace> = Mutex(FetchPace())
     private let origin: RequestOrigin
     private let state: Mutex<State> = Mutex(State())
     /// The times of the first and the last answer in a series that told this connection of a missing leader.

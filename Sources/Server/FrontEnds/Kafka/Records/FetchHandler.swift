@@ -1,10 +1,12 @@
 // Fetch: reads all partitions of a request with one budget of bytes. If that gives too little, it waits once for more
 // in any of them, and reads those again that have records. It keeps no sessions, and no records while it waits.
+import Base
 import Broker
 import Cluster
 import FrontEndKit
 import KafkaProtocol
 import NIOCore
+import Synchronization
 
 struct FetchHandler {
     /// The most partitions of one Fetch; more get `INVALID_REQUEST`. No cluster has more.
@@ -85,11 +87,12 @@ struct FetchHandler {
             stateBytes > MemoryBudget.smallBytesMax
             ? MemoryGrant(stateBytes, for: .connections, in: context.memory) : nil
         defer { state?.resize(to: 0) }
+        let waitMilliseconds = await Int64(request.maxWaitMs) - rest()
         var fetched = await read(positions)
         let missing = min(Int(request.minBytes), max(maxBytes, 1)) - fetched.byteCount
-        if missing > 0, request.maxWaitMs > 0, mayWait(after: fetched) {
+        if missing > 0, waitMilliseconds > 0, mayWait(after: fetched) {
             fetched.dropBatches()
-            await wait(forBytes: missing, after: fetched)
+            await wait(forBytes: missing, after: fetched, within: waitMilliseconds)
             context.restartClock()
             let places = fetched.outdatedPlaces
             // Without records, the wait may have ended because this node has lost a partition.
@@ -100,7 +103,24 @@ struct FetchHandler {
         // A permission may have been revoked meanwhile.
         await context.confirm()
         fetched.countAsConsumed()
+        context.session.fetchPace.withLock {
+            $0.noteAnswer(
+                at: MonotonicClock.now(), partitions: positions.count, bytes: fetched.byteCount, isCut: fetched.isCut)
+        }
         return response(fetched)
+    }
+
+    /// Keeps to the connection's ``FetchPace``, and returns the milliseconds that this took.
+    private func rest() async -> Int64 {
+        guard request.minBytes > 0, context.services.isShortOfProcessors else { return 0 }
+        let milliseconds = context.session.fetchPace.withLock {
+            $0.rest(at: MonotonicClock.now(), waitMilliseconds: request.maxWaitMs)
+        }
+        guard milliseconds > 0 else { return 0 }
+        // The timer fails only if its loop ends, and no rest is needed then.
+        try? await SharedPortLoops.group.any().scheduleTask(in: .milliseconds(milliseconds)) {}.futureResult.get()
+        context.restartClock()
+        return milliseconds
     }
 
     private func read(_ positions: [FetchPosition]) async -> FetchedPartitions {
@@ -138,8 +158,8 @@ struct FetchHandler {
 
     /// Also ends when the client's time is over, when its connection closes, when the node drains, and when it no
     /// longer serves one of the partitions.
-    private func wait(forBytes bytes: Int, after fetched: FetchedPartitions) async {
-        var left = min(Int64(request.maxWaitMs), PendingRequests.millisecondsMax)
+    private func wait(forBytes bytes: Int, after fetched: FetchedPartitions, within milliseconds: Int64) async {
+        var left = min(milliseconds, PendingRequests.millisecondsMax)
         let deadline = NIODeadline.now() + .milliseconds(left)
         repeat {
             let slice = min(left, Self.leaderCheckMilliseconds)
