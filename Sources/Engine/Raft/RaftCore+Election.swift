@@ -19,6 +19,11 @@ extension RaftCore {
     /// See ``Pace/patienceTicks``.
     var patienceTicks: Int { leader == nil ? 0 : pace.patienceTicks }
 
+    /// Patient followers that lack nothing need fewer heartbeats, unless a lease depends on them.
+    private var heartbeatTicks: Int {
+        settings.heartbeatTicks + (pace.patienceTicks > 0 && !settings.leaseReads && isIdle ? pace.patienceTicks / 3 : 0)
+    }
+
     /// Handles the election timeout, which is at least the loss time if a leader is known. A member that may not
     /// campaign forgets its leader; otherwise it would refuse other candidates forever.
     private mutating func electionTimedOut<Log: LogReader>(_ reader: borrowing Log, _ ready: inout Ready) {
@@ -73,7 +78,7 @@ extension RaftCore {
             transferLeadership(to: id, reader, &ready)
         }
         if sleepIfIdle(&ready) { return }
-        if heartbeatElapsed >= settings.heartbeatTicks { broadcastHeartbeat(&ready) }
+        if heartbeatElapsed >= heartbeatTicks { broadcastHeartbeat(&ready) }
         if settings.announcesCommits { return }
         let before = ready.messages.count
         for slot in progress.indices where progress[slot].id != id { announceCommit(to: slot, reader, &ready) }
@@ -91,7 +96,7 @@ extension RaftCore {
         }
         let untilSleep = settings.quiesceTicks == 0 ? Int.max : settings.quiesceTicks - idleTicks
         let untilCheck = pace.lossTicks + (transferTarget == nil ? patienceTicks : 0) - electionElapsed
-        return max(min(settings.heartbeatTicks - heartbeatElapsed, untilCheck, untilSleep) - 1, 0)
+        return max(min(heartbeatTicks - heartbeatElapsed, untilCheck, untilSleep) - 1, 0)
     }
 
     /// True when a majority was heard from since the last check.
