@@ -23,6 +23,9 @@ final class MembershipReconciler: HostPart {
     /// Nanoseconds between checks of the groups: while reconciling, and once all have reached their targets.
     static let interval: UInt64 = 50_000_000
     static let settledInterval: UInt64 = 1_000_000_000
+    /// A check visits all groups, and a report changes a topic's record on all nodes. A crowded node that waits for
+    /// processors does both this many times less often.
+    static let busySlowdown: UInt64 = 3
     /// How long the controller group keeps a removed node, so that the node learns of its removal.
     static let farewellTime: UInt64 = 1_000_000_000
     /// How long a removed node waits for the answers to the writes that it has forwarded, before it stops. The outcome
@@ -67,13 +70,15 @@ final class MembershipReconciler: HostPart {
     }
 
     /// Schedules a check soon, because a group has a new target or leader, or a member's disk has filled or emptied.
-    func noteChange() { nextCheck = min(nextCheck, now + Self.interval) }
+    func noteChange() { nextCheck = min(nextCheck, now + Self.interval * slowdown) }
+
+    private var slowdown: UInt64 { liveness.isCrowded && context.isShortOfProcessors ? Self.busySlowdown : 1 }
 
     /// Checks the groups if that is due. Returns true once, when this node has been removed and may stop.
     /// - Parameter mayYield: whether leaderships may move to better leaders. A handover picks its own successors.
     func tick(mayYield: Bool) -> Bool {
         guard now >= nextCheck else { return false }
-        nextCheck = now + Self.interval
+        nextCheck = now + Self.interval * slowdown
         let areSettled = reconcileGroups(mayYield: mayYield)
         reportReachedTargets()
         recordOwnAddress()
@@ -155,7 +160,7 @@ final class MembershipReconciler: HostPart {
             group.targetToReport.map { ReachedTarget(group: group.id, version: $0.version) }
         }
         guard !reached.isEmpty, hasCurrentController() else { return }
-        nextReport = now + Self.recordInterval
+        nextReport = now + Self.recordInterval * slowdown
         context.callbacks.targetsReached(Array(reached.prefix(ReachedTarget.countMax)))
     }
 
