@@ -281,6 +281,21 @@ import Testing
         }
     }
 
+    @Test func theRoutesOfAMovingTopicWaitForNoController() throws {
+        let scene = try Scene(seed: 15, nodes: 3, replicas: [[1]])
+        func isAnsweredAtOnce(_ freshness: RouteFreshness) throws -> Bool {
+            let isAnswered = Mutex(false)
+            try scene.broker(3).routes(to: ["t"], freshness) { _ in isAnswered.withLock { $0 = true } }
+            return isAnswered.withLock { $0 }
+        }
+        try scene.fill(0, at: 1, batches: 100, of: 10_000)
+        try scene.throttle(to: 100_000)
+        #expect(try !isAnsweredAtOnce(.preferred))
+        try scene.move([[1, 2]])
+        scene.world.run(for: Self.second)
+        #expect(try isAnsweredAtOnce(.preferred) && !isAnsweredAtOnce(.confirmed))
+    }
+
     @Test func aRemovedNodeReportsNoLossOfTheMajority() throws {
         let cluster = try SimulatedCluster(seed: 13, size: 4)
         cluster.world.run(for: 4 * Self.second)

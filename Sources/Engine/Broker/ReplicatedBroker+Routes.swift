@@ -8,7 +8,8 @@ import Synchronization
 package enum RouteFreshness: Sendable {
     /// The controller must confirm them.
     case confirmed
-    /// The node waits a moment for that, but not for a slow controller or its election.
+    /// The node waits a moment for that, but not for a slow controller or its election. Nor does it wait while the
+    /// topics move: clients then ask all the time for leaders, of which the controller knows nothing.
     case preferred
     /// A node that is in contact with the controller answers at once.
     case known
@@ -39,7 +40,11 @@ extension ReplicatedBroker {
         }
         let isKnown = freshness != .confirmed && !names.isEmpty && names.allSatisfy { topics.record($0) != nil }
         let routes: @Sendable () -> ClusterDescription = { [self] in describe(records(named: names)) { _ in true } }
-        if isKnown, freshness == .known, reachesController { return completion(.success(routes)) }
+        if isKnown, reachesController,
+            freshness == .known || records(named: names).contains(where: { $0.partitions.contains(where: \.isMoving) })
+        {
+            return completion(.success(routes))
+        }
         let timeout = isKnown ? UInt64(Self.shortWaitMilliseconds) * 1_000_000 : Self.confirmationTimeout
         catchUp(timeout: timeout) { [self] result in
             if case .failure(let error) = result, !(isKnown && reachesController) { return completion(.failure(error)) }
