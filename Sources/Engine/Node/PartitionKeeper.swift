@@ -49,6 +49,7 @@ final class PartitionKeeper: Sendable {
         var isResting: Bool = false
         /// The topics as of their last changes. A change mostly concerns few of a topic's partitions.
         var topics: [UInt64: TopicRecord] = [:]
+        var partitionCount: Int = 0
         /// Partitions that are out of service because the ``GroupBudget`` was used up.
         var overBudget: Set<GroupID> = []
         /// Closed, and to be deleted together.
@@ -104,9 +105,13 @@ final class PartitionKeeper: Sendable {
                 statuses.forgetLeader(of: partition.group)
                 if state.slots[partition.group]?.want(nil) == true { groups.append(partition.group) }
             }
-            if let deleted = change.deleted { state.topics[deleted.id] = nil }
+            if let deleted = change.deleted {
+                state.partitionCount -= state.topics.removeValue(forKey: deleted.id)?.partitions.count ?? 0
+            }
             for topic in change.topics {
-                for number in topic.partitions(changedSince: state.topics.updateValue(topic, forKey: topic.id)) {
+                let before = state.topics.updateValue(topic, forKey: topic.id)
+                state.partitionCount += topic.partitions.count - (before?.partitions.count ?? 0)
+                for number in topic.partitions(changedSince: before) {
                     let group = topic.partitions[Int(number)].group
                     let held = HeldPartition(number, of: topic, on: node)
                     if let held, state.slots[group] == nil { state.slots[group] = Slot(known: held) }
@@ -114,6 +119,7 @@ final class PartitionKeeper: Sendable {
                 }
             }
         }
+        host.adoptPartitionCount(state.withLock { $0.partitionCount })
         settle(groups, on: host)
     }
 

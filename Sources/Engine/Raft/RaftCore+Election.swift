@@ -21,7 +21,8 @@ extension RaftCore {
 
     /// Patient followers that lack nothing need fewer heartbeats, unless a lease depends on them.
     private var heartbeatTicks: Int {
-        settings.heartbeatTicks + (pace.patienceTicks > 0 && !settings.leaseReads && isIdle ? pace.patienceTicks / 3 : 0)
+        settings.heartbeatTicks
+            + (pace.patienceTicks > 0 && !settings.leaseReads && isIdle ? pace.patienceTicks / 3 : 0)
     }
 
     /// Handles the election timeout, which is at least the loss time if a leader is known. A member that may not

@@ -10,9 +10,9 @@ final class Liveness: HostPart {
     /// Nanoseconds without the controller's leader after which the node is not ready, and hands over its groups. An
     /// election is unlikely to take this long. Four loss times apply instead if they are longer.
     static let controllerLossTime: UInt64 = 3_000_000_000
-    /// A node with more groups is crowded: its partitions wait `crowdedTicks` longer for a silent leader or majority. A
-    /// busy node is often silent for a moment, and hundreds of needless elections would make the others silent too.
-    static let uncrowdedGroupsMax: Int = 256
+    /// A cluster with more partitions is crowded: they wait `crowdedTicks` longer for a silent leader or majority. A busy
+    /// node is often silent for a moment, and hundreds of needless elections would make the others silent too.
+    static let uncrowdedPartitionsMax: Int = 256
     static let crowdedTicks: Int = 75
 
     let context: HostContext
@@ -29,6 +29,8 @@ final class Liveness: HostPart {
     private var lagging: [GroupID] = []
     /// Whether this node has told its peers that it lags.
     private var lags: Bool = false
+    /// The partitions of the whole cluster, so that all replicas of each have the same patience.
+    var partitionCount: Int = 0
     private(set) var isCrowded: Bool = false
 
     init(context: HostContext, groups: GroupTable) {
@@ -181,7 +183,8 @@ final class Liveness: HostPart {
         judgeClocks()
         context.counters.clockSkewMilliseconds.store(clocks.largestSkew(among: alive), ordering: .relaxed)
         for peer in others where alive.contains(peer) { sendEcho(to: peer) }
-        let wasCrowded = exchange(&isCrowded, with: groups.all.count > Self.uncrowdedGroupsMax)
+        let wasCrowded = isCrowded
+        isCrowded = partitionCount > Self.uncrowdedPartitionsMax && inbox.allows(FeatureLevel.patientPartitions)
         guard roundTrips.updatePace(alive: alive, settings: settings) || wasCrowded != isCrowded else { return }
         for group in groups.all { group.setPace(pace(of: group.id)) }
         publishPace()

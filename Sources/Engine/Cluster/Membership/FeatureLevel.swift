@@ -54,6 +54,9 @@ package enum FeatureLevel {
     /// this level.
     static let announcedReplicas: UInt32 = 10
 
+    /// The partitions of a crowded cluster wait longer for a silent leader, which may then send fewer heartbeats.
+    static let patientPartitions: UInt32 = 10
+
     /// Writes that are forwarded in a session (tag 15 of the peers' messages). Only the receiver needs this level.
     static let forwardSessions: UInt32 = 10
 

@@ -23,8 +23,8 @@ final class MembershipReconciler: HostPart {
     /// Nanoseconds between checks of the groups: while reconciling, and once all have reached their targets.
     static let interval: UInt64 = 50_000_000
     static let settledInterval: UInt64 = 1_000_000_000
-    /// A check visits all groups, and a report changes a topic's record on all nodes. A crowded node that waits for
-    /// processors does both this many times less often.
+    /// A check visits all groups, and a report changes a topic's record on all nodes. In a crowded cluster, a node that
+    /// waits for processors does both this many times less often.
     static let busySlowdown: UInt64 = 3
     /// How long the controller group keeps a removed node, so that the node learns of its removal.
     static let farewellTime: UInt64 = 1_000_000_000
