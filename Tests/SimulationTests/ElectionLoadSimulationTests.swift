@@ -83,6 +83,16 @@ import Testing
         #expect(cluster.nodes.dropFirst().reduce(0) { $0 + terms(on: $1).count } == Self.partitions)
     }
 
+    @Test func aNodeThatHearsNobodyGivesUpItsSleepingPartitions() throws {
+        let cluster = try cluster(seed: 4)
+        let deaf = cluster.nodes[0].member.id
+        cluster.admits = { _, _, _, to in to != deaf }
+        cluster.world.run(for: Self.second * 13 / 10)
+        #expect(terms(on: cluster.nodes[0]).isEmpty)
+        cluster.world.run(for: 2 * Self.second)
+        #expect(cluster.nodes.dropFirst().reduce(0) { $0 + terms(on: $1).count } == Self.partitions)
+    }
+
     @Test func allGroupsFindLeadersAfterAFullRestart() throws {
         let cluster = try cluster(seed: 2)
         for node in cluster.nodes { node.crash() }

@@ -55,6 +55,10 @@ extension RaftCore {
             break
         case .receive(let message) where message.kind == .heartbeat && message.force && message.term == term:
             break
+        case .unreachable where role == .leader:
+            wake(&ready)
+            // The host has been patient with the member already.
+            electionElapsed = patienceTicks
         default:
             wake(&ready)
         }

@@ -258,6 +258,10 @@ extension RaftCore {
     mutating func unreachable(_ peer: NodeID) {
         guard role == .leader, let slot = slot(of: peer) else { return }
         progress[slot].noteUnreachable()
+        // A leader that hears nobody must not fall asleep before its next check of the quorum.
+        if settings.quiesceTicks > 0, settings.quiesceTicks <= pace.lossTicks + patienceTicks {
+            progress[slot].recentActive = false
+        }
     }
 
     mutating func snapshotFinished(_ peer: NodeID, _ index: LogIndex) {
