@@ -52,6 +52,9 @@ extension HostCounters {
             "strata_raft_spare_appends_total", .counter,
             "Appends that were allowed to wait because processors were busy and no commit needed them.", spareAppends)
         write(
+            "strata_kafka_fetch_rests_total", .counter,
+            "Fetches of many partitions that were delayed because processors were busy.", fetchRests)
+        write(
             "strata_writes_held_seconds_total", .counter,
             "Time for which writes were throttled because the store was behind.",
             throttledNanoseconds, scale: 1e-9)

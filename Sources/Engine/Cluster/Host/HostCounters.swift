@@ -57,6 +57,8 @@ package final class HostCounters: Sendable {
     package let progress = Mutex(ReplicationProgress())
     /// Appends that were allowed to wait for later ones, because no commit needed them.
     package let spareAppends: Atomic<UInt64> = Atomic(0)
+    /// Kafka's Fetches that have rested because processors were short.
+    package let fetchRests: Atomic<UInt64> = Atomic(0)
     /// The members with which this node has no contact.
     package let silentMembers: Mutex<[NodeID]> = Mutex([])
 

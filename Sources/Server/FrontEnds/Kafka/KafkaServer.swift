@@ -68,6 +68,8 @@ package final class KafkaServices: Sendable {
     /// See ``HostInbox/shortOfProcessorsUntil``.
     var isShortOfProcessors: Bool { MonotonicClock.now() < inbox?.shortOfProcessorsUntil.load(ordering: .relaxed) ?? 0 }
 
+    func countFetchRest() { inbox?.counters.fetchRests.add(1, ordering: .relaxed) }
+
     /// Empty until the node runs.
     var clusterID: String { engine.current?.broker.clusterID ?? "" }
 

@@ -117,6 +117,7 @@ struct FetchHandler {
             $0.rest(at: MonotonicClock.now(), waitMilliseconds: request.maxWaitMs)
         }
         guard milliseconds > 0 else { return 0 }
+        context.services.countFetchRest()
         // The timer fails only if its loop ends, and no rest is needed then.
         try? await SharedPortLoops.group.any().scheduleTask(in: .milliseconds(milliseconds)) {}.futureResult.get()
         context.restartClock()
