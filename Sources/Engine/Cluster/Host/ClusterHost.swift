@@ -293,7 +293,7 @@ package final class ClusterHost: HostPart {
     package func adoptCopyRate(_ rate: UInt64?) { copyPace.setRate(rate) }
 
     /// Adopts the number of the cluster's partitions from the controller's log. Call it on the host's thread.
-    package func adoptPartitionCount(_ count: Int) { liveness.partitionCount = count }
+    package func adoptPartitionCount(_ count: Int) { liveness.note(partitionCount: count) }
 
     /// Records the feature level that a member announced in a handshake. Call it on the host's thread.
     package func noteSupport(of node: NodeID, level: UInt32) { fence.note(level, of: node) }

@@ -10,8 +10,8 @@ final class Liveness: HostPart {
     /// Nanoseconds without the controller's leader after which the node is not ready, and hands over its groups. An
     /// election is unlikely to take this long. Four loss times apply instead if they are longer.
     static let controllerLossTime: UInt64 = 3_000_000_000
-    /// A cluster with more partitions is crowded: they wait `crowdedTicks` longer for a silent leader or majority. A busy
-    /// node is often silent for a moment, and hundreds of needless elections would make the others silent too.
+    /// A cluster with more partitions is crowded: they wait `crowdedTicks` longer for a silent leader or majority. A
+    /// busy node is often silent for a moment, and hundreds of needless elections would make the others silent too.
     static let uncrowdedPartitionsMax: Int = 256
     static let crowdedTicks: Int = 75
 
@@ -30,7 +30,7 @@ final class Liveness: HostPart {
     /// Whether this node has told its peers that it lags.
     private var lags: Bool = false
     /// The partitions of the whole cluster, so that all replicas of each have the same patience.
-    var partitionCount: Int = 0
+    private var partitionCount: Int = 0
     private(set) var isCrowded: Bool = false
 
     init(context: HostContext, groups: GroupTable) {
@@ -139,6 +139,8 @@ final class Liveness: HostPart {
 
     /// The loss time in force, in nanoseconds.
     var lossTime: UInt64 { UInt64(roundTrips.pace.lossTicks) * settings.tickInterval }
+
+    func note(partitionCount: Int) { self.partitionCount = partitionCount }
 
     /// The election times of a group.
     func pace(of group: GroupID) -> RaftCore.Pace {
