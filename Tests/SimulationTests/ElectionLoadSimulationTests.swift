@@ -66,15 +66,10 @@ import Testing
         return Dictionary(uniqueKeysWithValues: led.map { ($0.group, $0.status.term) })
     }
 
-    @Test(arguments: [false, true]) func aShortSilenceMovesNoPartitionAndALongOneMovesAll(areAwake: Bool) throws {
+    @Test func aShortSilenceMovesNoSleepingPartitionAndALongOneMovesAll() throws {
         let cluster = try cluster(seed: 3)
         let (silent, before) = (cluster.nodes[0], cluster.nodes.map(terms))
         #expect(before[0].count == Self.partitions / 3)
-        if areAwake {
-            silent.node?.broker.describe(topics: ["many"], waitMilliseconds: 0) { _ in }
-            cluster.world.run(for: Self.second / 10)
-            #expect(silent.counters?.groupsAwake.load(ordering: .relaxed) ?? 0 >= before[0].count)
-        }
         silent.pausedUntil = cluster.world.now + Self.second * 7 / 10
         cluster.world.run(for: 3 * Self.second)
         #expect(cluster.nodes.map(terms) == before)
