@@ -21,8 +21,11 @@ import Testing
         return cluster
     }
 
-    @Test(arguments: 0..<10 as Range<UInt64>) func aLeaderOutlastsASilenceOfThePatienceOnly(seed: UInt64) {
+    @Test(arguments: 0..<10 as Range<UInt64>) func aBusyLeaderOutlastsASilenceOfThePatienceOnly(seed: UInt64) throws {
         var cluster = cluster(seed: seed)
+        cluster.isCut = { _, to in to == NodeID(1) }
+        try cluster.propose(1)
+        cluster.settle()
         cluster.isCut = { $0 == NodeID(1) || $1 == NodeID(1) }
         cluster.tick(Self.patience + 14)
         #expect(cluster.cores.allSatisfy { $0.leader == NodeID(1) })
@@ -30,6 +33,16 @@ import Testing
         #expect(cluster[2].role == .leader || cluster[3].role == .leader)
         cluster.tick(Self.patience)
         #expect(cluster[1].role != .leader)
+    }
+
+    @Test(arguments: 0..<30) func theGapBetweenIdleHeartbeatsTakesNothingFromThePatience(phase: Int) {
+        var cluster = cluster(seed: UInt64(phase))
+        cluster.tick(phase)
+        cluster.isCut = { $0 == NodeID(1) || $1 == NodeID(1) }
+        cluster.tick(Self.patience + 10)
+        #expect(cluster[2].leader == NodeID(1) && cluster[3].leader == NodeID(1))
+        cluster.tick(60)
+        #expect(cluster[2].role == .leader || cluster[3].role == .leader)
     }
 
     @Test func membersWithoutALeaderElectOneAtOnce() {

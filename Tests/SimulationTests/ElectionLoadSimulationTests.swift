@@ -66,10 +66,17 @@ import Testing
         return Dictionary(uniqueKeysWithValues: led.map { ($0.group, $0.status.term) })
     }
 
-    @Test func aShortSilenceMovesNoSleepingPartitionAndALongOneMovesAll() throws {
+    @Test(arguments: [false, true]) func aShortSilenceMovesNoPartitionAndALongOneMovesAll(areAwake: Bool) throws {
         let cluster = try cluster(seed: 3)
         let (silent, before) = (cluster.nodes[0], cluster.nodes.map(terms))
         #expect(before[0].count == Self.partitions / 3)
+        if areAwake {
+            silent.node?.broker.describe(topics: ["many"], waitMilliseconds: 0) { _ in }
+            silent.turnIfWoken()
+            // The silence begins late in the gap between two heartbeats, shortly before the partitions sleep again.
+            cluster.world.run(for: Self.second / 4)
+            #expect(silent.counters?.groupsAwake.load(ordering: .relaxed) ?? 0 >= before[0].count)
+        }
         silent.pausedUntil = cluster.world.now + Self.second * 7 / 10
         cluster.world.run(for: 3 * Self.second)
         #expect(cluster.nodes.map(terms) == before)

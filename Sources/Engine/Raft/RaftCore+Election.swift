@@ -13,16 +13,20 @@ extension RaftCore {
             return
         }
         expireForwardedReads(&ready)
-        if electionElapsed >= electionTimeout + patienceTicks { electionTimedOut(reader, &ready) }
+        if electionElapsed >= electionDeadline { electionTimedOut(reader, &ready) }
     }
 
     /// See ``Pace/patienceTicks``.
     var patienceTicks: Int { leader == nil ? 0 : pace.patienceTicks }
 
-    /// Patient followers that lack nothing need fewer heartbeats, unless a lease depends on them.
-    private var heartbeatTicks: Int {
-        settings.heartbeatTicks
-            + (pace.patienceTicks > 0 && !settings.leaseReads && isIdle ? pace.patienceTicks / 3 : 0)
+    /// What an idle leader adds between its heartbeats to patient followers, unless a lease depends on them.
+    private var idleGapTicks: Int { settings.leaseReads ? 0 : patienceTicks / 3 }
+
+    private var heartbeatTicks: Int { settings.heartbeatTicks + (idleGapTicks > 0 && isIdle ? idleGapTicks : 0) }
+
+    /// The silence at which the election timer fires. An idle leader's gap must not use up the patience.
+    private var electionDeadline: Int {
+        electionTimeout + patienceTicks + (commitIndex == lastIndex ? idleGapTicks : 0)
     }
 
     /// Handles the election timeout, which is at least the loss time if a leader is known. A member that may not
@@ -91,7 +95,7 @@ extension RaftCore {
     /// How many of the next ticks only advance timers. A host may hold them back until the next input.
     package var quietTicks: Int {
         guard !isAsleep, recovery == nil, stallTicksLeft == 0, !settings.leaseReads, reads.count == 0 else { return 0 }
-        guard role == .leader else { return max(electionTimeout + patienceTicks - electionElapsed - 1, 0) }
+        guard role == .leader else { return max(electionDeadline - electionElapsed - 1, 0) }
         for slot in progress.indices where progress[slot].id != id && progress[slot].canBumpCommit(commitIndex) {
             return 0
         }
