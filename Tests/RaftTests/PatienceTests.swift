@@ -12,7 +12,7 @@ import Testing
         var settings = RaftCore.Settings()
         settings.leaseReads = leaseReads
         var (cluster, pace) = (Cluster(size: 3, seed: seed, settings: settings), RaftCore.Pace(settings))
-        pace.patienceTicks = Self.patience
+        (pace.patienceTicks, pace.isPatienceShared) = (Self.patience, true)
         for node in 1...3 { cluster[node].setPace(pace) }
         // A member with leases votes only a loss time after its start.
         if leaseReads { for node in 1...3 { cluster[node].promiseElapsed = settings.lossTicks } }

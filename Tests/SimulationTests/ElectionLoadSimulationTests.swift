@@ -85,6 +85,35 @@ import Testing
         #expect(cluster.nodes.dropFirst().reduce(0) { $0 + terms(on: $1).count } == Self.partitions)
     }
 
+    /// Keeps the partitions of "many" awake, with nothing to do.
+    private func runAwake(_ cluster: SimulatedCluster, for duration: UInt64) {
+        for _ in 0..<duration / (Self.second / 4) {
+            for node in cluster.nodes {
+                node.node?.broker.describe(topics: ["many"], waitMilliseconds: 0) { _ in }
+                node.turnIfWoken()
+            }
+            cluster.world.run(for: Self.second / 4)
+        }
+    }
+
+    @Test(arguments: 5..<8 as Range<UInt64>) func becomingCrowdedAndBackDisturbsNoPartition(seed: UInt64) throws {
+        let cluster = try SimulatedCluster(seed: seed)
+        #expect(cluster.world.run(for: 5 * Self.second, until: { cluster.leader != nil }))
+        let broker = try #require(cluster.nodes[0].node?.broker)
+        broker.createTopic(name: "many", partitions: 250, ifNotExists: true) { _ in }
+        cluster.world.run(for: 10 * Self.second)
+        let (before, tries) = (cluster.nodes.map(terms), candidacies(cluster))
+        #expect(before.reduce(0) { $0 + $1.count } == 250)
+        broker.createTopic(name: "more", partitions: 10, ifNotExists: true) { _ in }
+        runAwake(cluster, for: 5 * Self.second)
+        let triesOfNew = candidacies(cluster) - tries
+        #expect(triesOfNew <= 20)
+        broker.deleteTopic(name: "more") { _ in }
+        runAwake(cluster, for: 5 * Self.second)
+        #expect(cluster.nodes.map(terms) == before)
+        #expect(candidacies(cluster) == tries + triesOfNew)
+    }
+
     @Test func aNodeThatHearsNobodyGivesUpItsSleepingPartitions() throws {
         let cluster = try cluster(seed: 4)
         let deaf = cluster.nodes[0].member.id

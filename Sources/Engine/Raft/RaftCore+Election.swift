@@ -22,7 +22,7 @@ extension RaftCore {
     /// What an idle leader adds between its heartbeats to patient followers, unless a lease depends on them.
     private var idleGapTicks: Int { settings.leaseReads ? 0 : patienceTicks / 3 }
 
-    private var heartbeatTicks: Int { settings.heartbeatTicks + (idleGapTicks > 0 && isIdle ? idleGapTicks : 0) }
+    private var heartbeatTicks: Int { settings.heartbeatTicks + (pace.isPatienceShared && isIdle ? idleGapTicks : 0) }
 
     /// The silence at which the election timer fires. An idle leader's gap must not use up the patience.
     private var electionDeadline: Int {

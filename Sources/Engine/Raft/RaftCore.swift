@@ -81,6 +81,8 @@ public struct RaftCore: Hashable, Sendable {
         /// The ticks by which a known leader, or its majority, may be silent for longer than the loss time. Elections
         /// and transfers don't wait longer.
         package var patienceTicks: Int = 0
+        /// Whether all members are known to be patient. An idle leader then sends fewer heartbeats.
+        package var isPatienceShared: Bool = false
 
         /// Creates a pace with the configured timeouts.
         public init(_ settings: Settings) {

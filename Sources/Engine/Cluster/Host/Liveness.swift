@@ -14,6 +14,9 @@ final class Liveness: HostPart {
     /// busy node is often silent for a moment, and hundreds of needless elections would make the others silent too.
     static let uncrowdedPartitionsMax: Int = 256
     static let crowdedTicks: Int = 75
+    /// Nanoseconds within which all nodes learn that the cluster is crowded, or no longer is. Heartbeats become fewer
+    /// this long after the patience begins, and the patience ends this long after they are frequent again.
+    static let crowdSettlingTime: UInt64 = 3_000_000_000
 
     let context: HostContext
     private let groups: GroupTable
@@ -32,6 +35,8 @@ final class Liveness: HostPart {
     /// The partitions of the whole cluster, so that all replicas of each have the same patience.
     private var partitionCount: Int = 0
     private(set) var isCrowded: Bool = false
+    /// When the last change of `isCrowded` is settled; nil once it is.
+    private var crowdSettlesAt: UInt64?
 
     init(context: HostContext, groups: GroupTable) {
         (self.context, self.groups) = (context, groups)
@@ -94,7 +99,7 @@ final class Liveness: HostPart {
     /// Returns the peers that have just been lost by their silence. If the partitions are spared, a peer that stays
     /// silent is returned again for them.
     func drainSilent() -> [(peer: NodeID, sparesPartitions: Bool)] {
-        // Use 1.5 times the loss time, to let the timers of awake groups decide first.
+        // Use 1.5 times the loss time, to let the timers of busy groups decide first.
         let limit = lossTime * 3 / 2
         let gone = peers.drainDeferred(now: now, limit: limit + UInt64(Self.crowdedTicks) * settings.tickInterval)
         let silent = peers.drainSilent(now: now, limit: limit)
@@ -145,7 +150,8 @@ final class Liveness: HostPart {
     /// The election times of a group.
     func pace(of group: GroupID) -> RaftCore.Pace {
         var pace = roundTrips.pace
-        if isCrowded, group >= .firstPartition { pace.patienceTicks = Self.crowdedTicks }
+        guard group >= .firstPartition, isCrowded || crowdSettlesAt != nil else { return pace }
+        (pace.patienceTicks, pace.isPatienceShared) = (Self.crowdedTicks, crowdSettlesAt == nil)
         return pace
     }
 
@@ -185,9 +191,13 @@ final class Liveness: HostPart {
         judgeClocks()
         context.counters.clockSkewMilliseconds.store(clocks.largestSkew(among: alive), ordering: .relaxed)
         for peer in others where alive.contains(peer) { sendEcho(to: peer) }
-        let wasCrowded = isCrowded
-        isCrowded = partitionCount > Self.uncrowdedPartitionsMax && inbox.allows(FeatureLevel.patientPartitions)
-        guard roundTrips.updatePace(alive: alive, settings: settings) || wasCrowded != isCrowded else { return }
+        let before = pace(of: .firstPartition)
+        let isMany = partitionCount > Self.uncrowdedPartitionsMax && inbox.allows(FeatureLevel.patientPartitions)
+        if exchange(&isCrowded, with: isMany) != isMany { crowdSettlesAt = now + Self.crowdSettlingTime }
+        if let time = crowdSettlesAt, now >= time { crowdSettlesAt = nil }
+        guard roundTrips.updatePace(alive: alive, settings: settings) || before != pace(of: .firstPartition) else {
+            return
+        }
         for group in groups.all { group.setPace(pace(of: group.id)) }
         publishPace()
     }
