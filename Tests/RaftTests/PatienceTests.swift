@@ -45,6 +45,16 @@ import Testing
         #expect(cluster[2].role == .leader || cluster[3].role == .leader)
     }
 
+    @Test(arguments: [1, 2]) func aLeaderResignsSoonOnlyIfItsMajorityIsUnreachable(count: Int) {
+        var cluster = cluster()
+        cluster.tick(Self.patience + 15)
+        let lost = [NodeID(2), NodeID(3)].prefix(count)
+        cluster.isCut = { from, to in to == NodeID(1) && lost.contains(from) }
+        for node in lost { cluster.step(1, .unreachable(node)) }
+        cluster.tick(15)
+        #expect((cluster[1].role == .leader) == (count == 1))
+    }
+
     @Test func membersWithoutALeaderElectOneAtOnce() {
         var cluster = cluster()
         cluster.isCut = { $0 == NodeID(1) || $1 == NodeID(1) }

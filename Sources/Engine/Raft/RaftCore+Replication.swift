@@ -262,6 +262,14 @@ extension RaftCore {
         if settings.quiesceTicks > 0, settings.quiesceTicks <= pace.lossTicks + patienceTicks {
             progress[slot].recentActive = false
         }
+        guard patienceTicks > 0 else { return }
+        // The host has been patient with the member already. Without a majority, the next check must not wait again.
+        (progress[slot].recentActive, progress[slot].wasActive) = (false, false)
+        let majority = quorum.result { node in
+            node == id || self.slot(of: node).map { progress[$0].isLive } ?? true ? .granted : .rejected
+        }
+        guard majority != .won else { return }
+        (electionElapsed, heartbeatElapsed) = (max(electionElapsed, patienceTicks), patienceTicks)
     }
 
     mutating func snapshotFinished(_ peer: NodeID, _ index: LogIndex) {
