@@ -124,6 +124,8 @@ final class MembershipReconciler: HostPart {
                 steps.note(group, change: nil)
             }
         }
+        // So many are urgent, as when the disk is full.
+        if yields == Self.yieldsMax { nextCheck = now + Self.interval }
         return areSettled && yields == 0 && steps.isIdle && !context.isDiskLow && !liveness.lags(member.id)
     }
 
