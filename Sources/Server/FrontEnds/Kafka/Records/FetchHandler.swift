@@ -87,7 +87,7 @@ struct FetchHandler {
             stateBytes > MemoryBudget.smallBytesMax
             ? MemoryGrant(stateBytes, for: .connections, in: context.memory) : nil
         defer { state?.resize(to: 0) }
-        let waitMilliseconds = await Int64(request.maxWaitMs) - rest()
+        let waitMilliseconds = await Int64(request.maxWaitMs) - (positions.count < FetchPace.partitionsMin ? 0 : rest())
         var fetched = await read(positions)
         let missing = min(Int(request.minBytes), max(maxBytes, 1)) - fetched.byteCount
         if missing > 0, waitMilliseconds > 0, mayWait(after: fetched) {
