@@ -108,7 +108,7 @@ import Testing
         runAwake(cluster, for: 5 * Self.second)
         let triesOfNew = candidacies(cluster) - tries
         #expect(triesOfNew <= 20)
-        broker.deleteTopic(name: "more") { _ in }
+        broker.deleteTopic("more") { _ in }
         runAwake(cluster, for: 5 * Self.second)
         #expect(cluster.nodes.map(terms) == before)
         #expect(candidacies(cluster) == tries + triesOfNew)
