@@ -9,6 +9,8 @@ package final class LiveCounters: Sendable {
     private let errorCount = Atomic<UInt64>(0)
     private let unknownCount = Atomic<UInt64>(0)
     private let retryCount = Atomic<UInt64>(0)
+    /// The sum of all threads, in operations per 1,000 seconds.
+    private let dueRate: Atomic<Int> = Atomic(0)
     private let answers: Mutex<Answers> = Mutex(Answers())
 
     private struct Answers {
@@ -29,6 +31,13 @@ package final class LiveCounters: Sendable {
         if unknown > 0 { unknownCount.add(unknown, ordering: .relaxed) }
         if retries > 0 { retryCount.add(retries, ordering: .relaxed) }
     }
+
+    /// Notes that one thread offers another rate from now on.
+    func changeOffer(from old: Double, to new: Double) {
+        dueRate.add(Int((new * 1000).rounded()) - Int((old * 1000).rounded()), ordering: .relaxed)
+    }
+
+    var duePerSecond: Double { Double(dueRate.load(ordering: .relaxed)) / 1000 }
 
     /// Notes that an operation has succeeded; also in the warm-up. Times are nanoseconds of the load's clock.
     package func succeed(from due: UInt64, at time: UInt64) {

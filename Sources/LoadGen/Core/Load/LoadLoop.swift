@@ -53,6 +53,8 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
     /// The reason for the most recent retry.
     private var lastRefusal: String?
     private var unshown: UInt64 = 0
+    /// This thread's part of the rate that `live` shows as offered.
+    private var shownOffer: Double = 0
 
     /// Runs `workload` to its end on the calling thread. The caller closes the wire.
     /// - Parameter atEdge: called when the window begins, and when it ends.
@@ -123,6 +125,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         var edges: ArraySlice<UInt64> = [result.all.window.lowerBound, result.all.window.upperBound]
         var nextTick: UInt64 = 0
         var now = wire.now()
+        defer { live.changeOffer(from: shownOffer, to: 0) }
         while true {
             while let edge = edges.first, edge <= now {
                 edges.removeFirst()
@@ -146,6 +149,7 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
         for client in clients.indices where clients[client].due > 0 { try abandon(client, at: now) }
         if !workload.isExhausted { try dropArrivals(before: end, at: now) }
         if let failure = workload.failure { throw failure }
+        if end < result.all.window.upperBound, plan.windowSeconds.isFinite { result.endWindow(at: end) }
         result.unconnected = wire.unconnected
         result.ended = now
     }
@@ -343,6 +347,10 @@ package struct LoadLoop<Workload: LoopWorkload>: ~Copyable {
     private mutating func tick(_ now: UInt64) throws -> Bool {
         if plan.onInterruption != .ignore { try Interruption.check() }
         if let failure = workload.failure { throw failure }
+        if let pace = plan.pace, !isRecorded {
+            let offer = pace.perSecond(at: (Double(now) - Double(result.all.window.lowerBound)) / 1e9) * Double(weight)
+            live.changeOffer(from: exchange(&shownOffer, with: offer), to: offer)
+        }
         if now > lastProgress + Self.nanoseconds(plan.silenceSeconds) {
             if busy == 0, workload.awaitsEvents { return false }
             let cause = (result.firstError ?? lastRefusal ?? wire.problem).map { ": \($0)" } ?? ""

@@ -1,4 +1,5 @@
 // When a load's operations begin, and when they are given up.
+import LabKit
 import Synchronization
 
 /// When the operations of an open loop are due.
@@ -13,6 +14,18 @@ package struct Pace: Sendable {
         self.profile = profile
         self.arrivals = arrivals
         self.perSecond = perSecond
+    }
+
+    /// - Parameter seconds: since the window began; negative in the warm-up.
+    func perSecond(at seconds: Double) -> Double {
+        guard let profile else { return perSecond }
+        var left = max(seconds, 0)
+        for phase in profile.phases {
+            let rate = phase.fromPerSecond + (phase.toPerSecond - phase.fromPerSecond) * left / phase.seconds
+            if left < phase.seconds { return rate * perSecond / profile.meanPerSecond }
+            left -= phase.seconds
+        }
+        return 0
     }
 }
 
@@ -64,20 +77,21 @@ package struct Acknowledgement: Hashable, Sendable {
     package var completed: UInt64
 }
 
-/// The state that a loop shares with the thread that injects faults. It keeps 16 bytes for each success, so it suits
-/// low rates.
+/// The state that loops share with the thread that injects faults.
 package final class LoopControl: Sendable {
     private let stopping: Atomic<Bool> = Atomic(false)
     private let log: Mutex<[Acknowledgement]> = Mutex([])
+    private let keepsLog: Bool
 
-    package init() {}
+    /// - Parameter keepsLog: whether to keep 16 bytes for each success, which suits only low rates.
+    package init(keepsLog: Bool = true) { self.keepsLog = keepsLog }
 
     /// Ends the loop's window. The loop then finishes what is due.
     package func stop() { stopping.store(true, ordering: .relaxed) }
 
     package var isStopping: Bool { stopping.load(ordering: .relaxed) }
 
-    func append(_ acknowledgement: Acknowledgement) { log.withLock { $0.append(acknowledgement) } }
+    func append(_ acknowledgement: Acknowledgement) { if keepsLog { log.withLock { $0.append(acknowledgement) } } }
 
     /// Acknowledgements that completed at or after `time`, in order.
     package func acknowledgements(since time: UInt64) -> [Acknowledgement] {

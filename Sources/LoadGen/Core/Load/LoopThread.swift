@@ -23,6 +23,9 @@ package struct LoopThread<Value: Sendable>: ~Copyable {
         }
     }
 
+    /// Waits at most this long for the loop to end by itself.
+    package func hasEnded(within seconds: Double) -> Bool { thread.join(seconds: seconds) }
+
     /// Ends the loop's window and waits for the operations that are due.
     package consuming func finish() throws(LoadGenError) -> Value {
         control.stop()

@@ -6,7 +6,7 @@ package import Glibc
 package import LabKit
 import Synchronization
 
-/// The display. One scenario at a time.
+/// The display. It shows one step at a time, with a line for each of its loads.
 package final class Progress: Sendable {
     private struct Scenario {
         var number = 0
@@ -14,13 +14,18 @@ package final class Progress: Sendable {
         var note = ""
         var seconds = 0.0
         var started: UInt64 = 0
-        var live: LiveCounters?
+    }
+
+    private struct Load {
+        let name: String
+        let live: LiveCounters?
         var lastOK: UInt64 = 0
-        var lastTime: UInt64 = 0
+        var lastTime: UInt64 = MonotonicClock.now()
     }
 
     private struct State {
         var scenario: Scenario?
+        var loads: [Load] = []
         var nodes: [(name: String, pid: pid_t)] = []
         var usage: [pid_t: ProcessUsage] = [:]
         var drawnLines = 0
@@ -71,9 +76,8 @@ package final class Progress: Sendable {
             clear(&state)
             // A scenario that is measured again keeps its number.
             let number = (state.scenario?.number ?? 0) + (state.scenario?.name == name ? 0 : 1)
-            state.scenario = Scenario(
-                number: number, name: name, note: note, seconds: seconds, started: now, live: live, lastOK: 0,
-                lastTime: now)
+            state.scenario = Scenario(number: number, name: name, note: note, seconds: seconds, started: now)
+            state.loads = [Load(name: name, live: live)]
             if style == .lines || style == .steps {
                 StandardError.write("[\(number)/\(total)] \(name): \(note)\(timeLeft)\n")
             }
@@ -82,6 +86,19 @@ package final class Progress: Sendable {
                 event: .begin, seconds: elapsed, scenario: name, text: note, step: number, steps: total)
             StandardError.write(event.line)
         }
+    }
+
+    /// Shows and records a further load of the current step while `body` runs.
+    package func showing<Value>(
+        _ name: String, _ live: LiveCounters, loop: ScenarioResult.Loop, seconds: Double, _ body: () -> Value
+    ) -> Value {
+        recorder.add(name, live, loop: loop, seconds: seconds)
+        state.withLock { $0.loads.append(Load(name: name, live: live)) }
+        defer {
+            state.withLock { $0.loads.removeAll { $0.name == name } }
+            recorder.end { $0 == name }
+        }
+        return body()
     }
 
     /// Prints a line that redrawing does not erase.
@@ -124,32 +141,36 @@ package final class Progress: Sendable {
 
     private func draw() {
         state.withLock { state in
-            guard !state.isStopped, var scenario = state.scenario else { return }
+            guard !state.isStopped, let scenario = state.scenario else { return }
             let now = MonotonicClock.now()
-            let counts = scenario.live?.counts ?? OperationCounts()
-            let interval = max(MonotonicClock.seconds(from: scenario.lastTime, to: now), 0.001)
-            let rate = Double(counts.ok - min(scenario.lastOK, counts.ok)) / interval
-            scenario.lastOK = counts.ok
-            scenario.lastTime = now
-            state.scenario = scenario
             let processes = self.usage(&state, now)
             let usage = processes.map(\.text).joined(separator: " · ")
-            var event = ProgressEvent(event: .sample, seconds: elapsed, scenario: scenario.name, processes: processes)
-            if let live = scenario.live { event.add(counts, rate: rate, latencies: live.recent) }
-            let load = Progress.load(event)
+            let events = state.loads.indices.map { sample(&state.loads[$0], now, processes) }
+            let loads = zip(state.loads, events).map { "\($0.name) \(Progress.load($1))" }
             if style == .json {
-                StandardError.write(event.line)
+                StandardError.write(events.map(\.line).joined())
             } else if style == .tty {
                 clear(&state)
                 // A line that wraps would count as two, and the block could not be redrawn in its place.
                 let columns = StandardError.columns
-                let lines = [bar(scenario, now), load, usage].filter { !$0.isEmpty }
+                let shown = loads.count > 1 ? loads : events.map(Progress.load)
+                let lines = ([bar(scenario, now)] + shown + [usage]).filter { !$0.isEmpty }
                 StandardError.write(lines.map { $0.prefix(columns - 1) + "\n" }.joined())
                 state.drawnLines = lines.count
             } else {
-                StandardError.write("t=\(NumberText.fixed(elapsed, 1)) \(scenario.name) \(load) \(usage)\n")
+                let lines = loads.map { "t=\(NumberText.fixed(elapsed, 1)) \($0)" }
+                StandardError.write(lines.joined(separator: "\n") + " \(usage)\n")
             }
         }
+    }
+
+    private func sample(_ load: inout Load, _ now: UInt64, _ processes: [ProgressEvent.Usage]) -> ProgressEvent {
+        var event = ProgressEvent(event: .sample, seconds: elapsed, scenario: load.name, processes: processes)
+        guard let live = load.live else { return event }
+        let (counts, interval) = (live.counts, max(MonotonicClock.seconds(from: load.lastTime, to: now), 0.001))
+        event.add(counts, rate: Double(counts.ok - min(load.lastOK, counts.ok)) / interval, latencies: live.recent)
+        (load.lastOK, load.lastTime) = (counts.ok, now)
+        return event
     }
 
     private func bar(_ scenario: Scenario, _ now: UInt64) -> String {

@@ -5,7 +5,7 @@ package import Glibc
 package import LabKit
 import Synchronization
 
-/// A run has one recorder. Scenarios follow each other, and each begins a new interval.
+/// A run has one recorder. Each scenario has intervals of its own, from its beginning.
 package final class SeriesRecorder: Sendable {
     private struct Subject {
         var series: ScenarioSeries
@@ -21,7 +21,7 @@ package final class SeriesRecorder: Sendable {
 
     private struct State {
         var series: RunSeries
-        var subject: Subject?
+        var subjects: [Subject] = []
         var nodes: [(name: String, pid: pid_t)] = []
         var usage: [pid_t: ProcessUsage] = [:]
         /// The same data as running totals, for live export.
@@ -40,27 +40,43 @@ package final class SeriesRecorder: Sendable {
     /// Starts the recorder's thread, which ends by itself after ``stop()``.
     init() {
         WorkerThread(name: "series") { [self] in
-            while let due = state.withLock({ $0.isStopped ? nil : $0.subject?.due ?? UInt64.max }) {
+            while let due = state.withLock({ $0.isStopped ? nil : $0.subjects.map(\.due).min() ?? UInt64.max }) {
                 MonotonicClock.sleep(until: min(due, MonotonicClock.now() + Self.sleepNanosecondsMax))
                 state.withLock { sampleIfDue(&$0, MonotonicClock.now()) }
             }
         }
     }
 
-    /// Starts recording a scenario and ends the previous one.
+    /// Starts recording a scenario and ends the previous ones.
     /// - Parameter seconds: its planned duration. A short scenario gets intervals of less than a second.
     package func begin(
         _ scenario: String, _ live: LiveCounters?, loop: ScenarioResult.Loop? = nil, seconds: Double = .infinity
     ) {
+        end { _ in true }
+        if let live { add(scenario, live, loop: loop, seconds: seconds) }
+    }
+
+    /// Starts recording a scenario beside the current ones.
+    func add(_ scenario: String, _ live: LiveCounters, loop: ScenarioResult.Loop?, seconds: Double) {
         let step = ScenarioSeries.step(forSeconds: seconds)
         let series = ScenarioSeries(scenario: scenario, loop: loop, stepSeconds: step < 1 ? step : nil)
         state.withLock { state in
+            let (now, length) = (MonotonicClock.now(), UInt64(step * 1e9))
+            state.metrics.begin(scenario, loop: loop)
+            state.subjects.append(Subject(series: series, live: live, since: now, step: length, due: now + length))
+        }
+    }
+
+    func end(where isOver: (_ scenario: String) -> Bool) {
+        state.withLock { state in
             let now = MonotonicClock.now()
-            finish(&state, now)
-            if live != nil { state.metrics.begin(scenario, loop: loop) }
-            state.subject = live.map {
-                Subject(series: series, live: $0, since: now, step: UInt64(step * 1e9), due: now + UInt64(step * 1e9))
+            for var subject in state.subjects where isOver(subject.series.scenario) {
+                cut(&subject, now, &state.metrics)
+                subject.series.gaps = subject.live.gaps(since: started)
+                if !subject.series.points.isEmpty { state.series.scenarios.append(subject.series) }
+                state.metrics.end(subject.series.scenario)
             }
+            state.subjects.removeAll { isOver($0.series.scenario) }
         }
     }
 
@@ -86,8 +102,8 @@ package final class SeriesRecorder: Sendable {
     /// Ends the recording.
     /// - Returns: what was recorded until now.
     package func stop() -> RunSeries {
-        state.withLock { state in
-            finish(&state, MonotonicClock.now())
+        end { _ in true }
+        return state.withLock { state in
             state.isStopped = true
             return state.series
         }
@@ -95,19 +111,9 @@ package final class SeriesRecorder: Sendable {
 
     private func seconds(_ time: UInt64) -> Double { MonotonicClock.seconds(from: started, to: max(time, started)) }
 
-    private func finish(_ state: inout State, _ now: UInt64) {
-        cut(&state, now)
-        if var subject = state.subject, !subject.series.points.isEmpty {
-            subject.series.gaps = subject.live.gaps(since: started)
-            state.series.scenarios.append(subject.series)
-        }
-        state.subject = nil
-        state.metrics.end()
-    }
-
     /// Ends the interval under way and begins the next.
-    private func cut(_ state: inout State, _ now: UInt64) {
-        guard var subject = state.subject, now > subject.since else { return }
+    private func cut(_ subject: inout Subject, _ now: UInt64, _ metrics: inout LiveMetrics) {
+        guard now > subject.since else { return }
         let counts = subject.live.counts
         let before = subject.before
         let new = OperationCounts(
@@ -117,17 +123,18 @@ package final class SeriesRecorder: Sendable {
             ScenarioPoint(
                 fromSeconds: seconds(subject.since), seconds: MonotonicClock.seconds(from: subject.since, to: now),
                 counts: new, latencies: latencies))
-        state.metrics.add(new, latencies)
+        metrics.add(new, latencies, duePerSecond: subject.live.duePerSecond, to: subject.series.scenario)
         subject.before = counts
         subject.since = now
         while subject.due < now + subject.step / 2 { subject.due += subject.step }
-        state.subject = subject
     }
 
     /// Samples counters and processes when they are due.
     private func sampleIfDue(_ state: inout State, _ now: UInt64) {
         guard !state.isStopped else { return }
-        if let subject = state.subject, now >= subject.due { cut(&state, now) }
+        for place in state.subjects.indices where now >= state.subjects[place].due {
+            cut(&state.subjects[place], now, &state.metrics)
+        }
         guard now >= state.processesDue else { return }
         state.processesDue = now + Self.processNanoseconds
         for (name, pid) in state.nodes + [("client", getpid())] {

@@ -20,6 +20,7 @@ public struct LiveMetrics: Sendable {
         var counts = OperationCounts()
         var latencies = LatencyHistogram(.coarse)
         var isActive = true
+        var duePerSecond: Double = 0
     }
 
     private struct Process {
@@ -47,11 +48,10 @@ public struct LiveMetrics: Sendable {
     /// Creates an empty set of metrics.
     public init() {}
 
-    /// Ends the current scenario and begins another. A scenario that ran before keeps its counts.
+    /// Begins a scenario, beside those that are under way. A scenario that ran before keeps its counts.
     ///
     /// In an open loop, latencies count from the time at which an operation was due.
     public mutating func begin(_ scenario: String, loop: ScenarioResult.Loop?) {
-        end()
         if let place = scenarios.firstIndex(where: { $0.name == scenario }) {
             scenarios[place].isActive = true
         } else {
@@ -59,16 +59,19 @@ public struct LiveMetrics: Sendable {
         }
     }
 
-    /// Ends the current scenario.
-    public mutating func end() {
-        for place in scenarios.indices { scenarios[place].isActive = false }
+    package mutating func end(_ scenario: String) {
+        guard let place = scenarios.firstIndex(where: { $0.name == scenario }) else { return }
+        (scenarios[place].isActive, scenarios[place].duePerSecond) = (false, 0)
     }
 
-    /// Adds an interval of the scenario under way.
-    public mutating func add(_ counts: OperationCounts, _ latencies: LatencyHistogram) {
-        guard let place = scenarios.firstIndex(where: \.isActive) else { return }
+    /// Adds an interval of a scenario that is under way.
+    package mutating func add(
+        _ counts: OperationCounts, _ latencies: LatencyHistogram, duePerSecond: Double, to scenario: String
+    ) {
+        guard let place = scenarios.firstIndex(where: { $0.name == scenario }) else { return }
         scenarios[place].counts = scenarios[place].counts + counts
         scenarios[place].latencies.merge(latencies)
+        scenarios[place].duePerSecond = duePerSecond
     }
 
     /// Sets the current CPU and memory use of a process.
@@ -105,7 +108,8 @@ public struct LiveMetrics: Sendable {
         guard var identity = identity?.metricLabels else { return [] }
         if let generator { identity.append(("generator", generator)) }
         return [
-            operations(identity), activity(identity), latencies(identity, "response"), latencies(identity, "service"),
+            operations(identity), activity(identity), offers(identity), latencies(identity, "response"),
+            latencies(identity, "service"),
         ]
         .filter { !$0.samples.isEmpty } + usage(identity)
     }
@@ -125,8 +129,15 @@ public struct LiveMetrics: Sendable {
 
     private func activity(_ identity: Labels) -> Family {
         Family(
-            name: "loadgen_scenario_active", kind: .gauge, help: "1 for the scenario that runs now.",
+            name: "loadgen_scenario_active", kind: .gauge, help: "1 for each scenario that runs now.",
             samples: scenarios.map { ("", identity + [("scenario", $0.name)], $0.isActive ? 1 : 0) })
+    }
+
+    private func offers(_ identity: Labels) -> Family {
+        let paced = scenarios.filter { $0.clock == "response" }
+        return Family(
+            name: "loadgen_due_operations_per_second", kind: .gauge, help: "The rate that an open loop offers now.",
+            samples: paced.map { ("", identity + [("scenario", $0.name)], $0.duePerSecond) })
     }
 
     private func latencies(_ identity: Labels, _ clock: String) -> Family {
