@@ -94,6 +94,23 @@ import Testing
         #expect(throws: LabError.self) { try merge([part(histogram(2, 1000))]) }
     }
 
+    @Test func theTotalHasTheFaultsAndEachGapOnce() throws {
+        var parts = [part(histogram(1, 1000)), part(histogram(2, 1000), clock: 5000)]
+        parts[0].series?.faults = [FaultBand(fault: "kill", fromSeconds: 11, untilSeconds: 12)]
+        parts[0].series?.scenarios[0].gaps = [AnswerGap(fromSeconds: 11, seconds: 0.5)]
+        // The second generator had started two seconds earlier.
+        parts[1].series?.startedMilliseconds -= 2000
+        parts[1].series?.scenarios[0].gaps = [
+            AnswerGap(fromSeconds: 13.25, seconds: 0.5), AnswerGap(fromSeconds: 16, seconds: 1, isCensored: true),
+        ]
+        let series = try #require(try merge(parts).series)
+        #expect(series.faults.map(\.fault) == ["kill"])
+        #expect(
+            series.scenarios[0].gaps == [
+                AnswerGap(fromSeconds: 11, seconds: 0.75), AnswerGap(fromSeconds: 14, seconds: 1, isCensored: true),
+            ])
+    }
+
     @Test func onlyGeneratorsThatDidTheSameTogetherAreMerged() throws {
         let good = part(histogram(1, 1000))
         let changes: [(inout RunReport) -> Void] = [

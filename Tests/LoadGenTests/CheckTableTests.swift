@@ -116,14 +116,14 @@ extension RunRecord {
     }
 
     @Test func theRowsOfSeveralGeneratorsAreJudgedByThisDisk() throws {
-        let parts = (0..<2).map { _ in
-            let part = record(.run, .keyWrite, durability: "unknown")
-            part.measure(row("kv_write", "mixed"))
-            return part.report
-        }
-        let run = record(.run, .keyWrite)
-        try run.merge(parts)
-        #expect(run.failed.contains("above_disk_floor"))
+        let (run, worker) = (record(.run, .keyWrite), record(.run, .keyWrite))
+        run.measure(row("kv_write", "mixed"))
+        worker.measure(row("kv_write", "mixed"))
+        var part = worker.report
+        (part.checks, part.unchecked) = ([], [SkippedCheck(check: "above_disk_floor", reason: "no probe")])
+        try run.merge([run.report, part], ofWorkers: true)
+        #expect(run.failed.contains("above_disk_floor") && run.report.unchecked == nil)
+        #expect(run.report.scenarios.map(\.counts.ok) == [200])
     }
 
     @Test func writesThatAskForNoSyncNeedNone() {

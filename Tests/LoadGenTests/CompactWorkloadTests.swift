@@ -78,7 +78,6 @@ private struct Partition {
         for line in ["workload: compact", "record-keys: 1000", "tombstones: 20", "cleanup.policy=delete,compact"] {
             #expect(text.contains(line), "\(text)")
         }
-        #expect(WorkloadOptions.shared(in: ["run", "compact", "--tombstones", "9"]) == ["--tombstones", "9"])
     }
 
     @Test(arguments: [

@@ -233,10 +233,10 @@ import Testing
     @Test func whatExceedsALimitIsCutAndNamed() throws {
         let wide = try translate("topics: 1\npartitionsPerTopic: 10000\nmessageSize: 1048576")
         #expect(wide.suite.partitions == 10_000 && wide.load.shape.records == 1 && !wide.notes("not honoured"))
-        let text = Self.topic + "topics: 1000000\ntestDurationMinutes: 240\nconsumerBacklogSizeGB: 5"
+        let text = Self.topic + "topics: 1000000\ntestDurationMinutes: 50000\nconsumerBacklogSizeGB: 5"
         let cut = try translate(text)
-        #expect(cut.load.topics == 10_000 && cut.suite.writeSeconds == 3600)
-        #expect(["10000 topics, not 1000000", "3600 seconds, not 14400", "never pause"].allSatisfy(cut.notes))
+        #expect(cut.load.topics == 10_000 && cut.suite.writeSeconds == 2_592_000)
+        #expect(["10000 topics, not 1000000", "2592000 seconds, not 3000000", "never pause"].allSatisfy(cut.notes))
         #expect(try !translate(text, "--topics", "5").notes("10000 topics"))
     }
 

@@ -47,8 +47,8 @@ import Testing
         #expect(text.split(separator: "\n", omittingEmptySubsequences: false).count < 100)
         #expect(explained(in: text).isSuperset(of: ["rate", "vary", "clients", "endpoints"]))
         let named = Set(text.matches(of: /--([\w-]+)/).map { String($0.1) })
-        #expect(named.isSuperset(of: ["mix", "batch", "aborts", "io", "tls", "metrics-listen"]))
-        #expect(named.isDisjoint(with: ["trials", "no-failover", "allow-faults"]))
+        #expect(named.isSuperset(of: ["mix", "batch", "aborts", "io", "tls", "metrics-listen", "allow-faults"]))
+        #expect(named.isDisjoint(with: ["trials", "no-failover"]))
     }
 
     /// Each option is explained exactly if the workload does not refuse it.

@@ -117,7 +117,6 @@ import Testing
         #expect(topic.workload?.shape.payload == .compressible(0.75))
         #expect(topic.workload?.text(in: topic).contains("\ncompressibility: 75%\n") == true)
         #expect(try plan(["kv_a"]).workload?.payload == nil && plan(["produce"]).workload?.shape.payload == nil)
-        #expect(WorkloadOptions.shared(in: ["--compressibility", "5", "--payload-file=p"]).count == 3)
 
         for (name, size) in [("empty", 0), ("tiny", 3)] {
             try Data(count: size).write(to: URL(fileURLWithPath: "\(folder.path)/\(name)"))

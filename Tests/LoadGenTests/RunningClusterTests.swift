@@ -94,6 +94,9 @@ import Testing
         }
         metrics.generator = "00c0ffee"
         #expect(metrics.samples.allSatisfy { $0.labels["generator"] == "00c0ffee" })
+        let results = metrics.samples(of: "# HELP a b\n" + #"a{load="x \"y\", \\n} z\n",empty="",op="put"} 1.5"#)
+        #expect(results.map(\.labels) == [["load": "x \"y\", \\n} z\n", "op": "put", "generator": "00c0ffee"]])
+        #expect(results.map(\.value) == [1.5])
     }
 
     @Test func aHeartbeatTellsTheSizeOfTheKeys() {

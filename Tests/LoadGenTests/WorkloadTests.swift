@@ -108,12 +108,7 @@ import Testing
         #expect(throws: LoadGenError.self) { try suite.workload?.checkSpace(in: suite, freeBytes: 2.9e9) }
     }
 
-    @Test func generatorsGetTheOptionsOfTheirWorkload() throws {
-        let line = [
-            "LoadGen", "run", "kv-a", "--workers", "2", "--clients=8", "--rate", "1k", "--quick", "--io", "uring",
-            "--warmup", "2",
-        ]
-        #expect(WorkloadOptions.shared(in: line) == ["--clients=8", "--quick", "--warmup", "2"])
+    @Test func generatorsMeetByAName() throws {
         let plan = try plan(["kv_read", "--endpoints", "a:1", "--meet", "monday/3"])
         #expect(plan.workload?.meeting?.name == "monday" && plan.workload?.meeting?.generators == 3)
         for wrong in [["--meet", "a/2"], ["--endpoints", "a:1", "--meet", "a"], ["--workers", "0"]] {

@@ -66,8 +66,8 @@ package enum ChildRun {
     }
 
     /// Signals all running children at once, so that each has the whole grace period to clean up.
-    private static func stop(_ children: [ChildProcess]) {
-        for child in children { child.send(SIGTERM) }
+    static func stop(_ children: [ChildProcess], signalling: Bool = true) {
+        for child in children where signalling { child.send(SIGTERM) }
         let deadline = MonotonicClock.now() + UInt64(graceSeconds * 1e9)
         for child in children {
             let left = MonotonicClock.seconds(from: MonotonicClock.now(), to: max(deadline, MonotonicClock.now()))

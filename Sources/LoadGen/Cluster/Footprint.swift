@@ -161,12 +161,12 @@ package final class Footprint: Sendable {
             let endpoints = try cluster.keyLeader().map { [$0] } ?? cluster.respEndpoints
             try KeyRemoval.run(tag: tag, ranges: data.ranges, keyBytes: data.keyBytes, by: Route(.resp, endpoints))
         }
+        if let meeting = data.meeting { try Board.clear(meeting, client) }
         try Blocking.run { [client] in
             if data.hasNamedKeys { try await Self.deleteKeys(prefix: tag + ":", client) }
             let names = data.topicNames.intersection(try await client.topics().map(\.name))
             for name in names { try await Self.delete(name, client) }
             for group in data.groups { try await Self.deleteGroup(group, client) }
-            if let meeting = data.meeting { try await GeneratorMeetingPoint.clear(meeting, client) }
             // Deleted last, so that the next run can finish an incomplete cleanup.
             try await Self.delete(Self.prefix + tag, client)
             try await client.delete(Array((Self.prefix + tag).utf8), isIdempotent: true)

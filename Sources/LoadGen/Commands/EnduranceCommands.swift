@@ -34,11 +34,11 @@ struct SoakCommand: ParsableCommand, LabCommand {
     var kind: SuitePlan.Kind { .soak }
 
     func adjust(_ plan: inout SuitePlan) throws(LoadGenError) {
-        guard let minutes else { return }
-        guard minutes > 0, minutes <= ChaosCommand.minutesMax else {
+        guard minutes.map({ $0 > 0 && $0 <= ChaosCommand.minutesMax }) ?? true else {
             throw LoadGenError.usage(
                 "--minutes must be above 0 and at most \(NumberText.fixed(ChaosCommand.minutesMax, 0))")
         }
-        plan.chaosSeconds = minutes * 60
+        if let minutes { plan.chaosSeconds = minutes * 60 }
+        plan.makeSoak()
     }
 }

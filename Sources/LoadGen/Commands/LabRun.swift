@@ -23,10 +23,10 @@ enum LabRun {
     ///   - stages: one or more, with the same options for results and for the target.
     ///   - arguments: the command line of this process.
     static func run(_ stages: [Stage], arguments: [String]) throws(LoadGenError) -> ExitStatus {
-        let options = stages[0].command.options
+        let options = try stages[0].command.options.ofProcess
         var plans = try plans(stages)
-        if let workload = plans[0].workload, workload.isDryRun {
-            StandardOutput.write(Secrets.hidden(inMessage: workload.text(in: plans[0])))
+        if plans[0].workload?.isDryRun == true {
+            StandardOutput.write(Secrets.hidden(inMessage: plans[0].text))
             return .success
         }
         guard plans.count == 1 || !options.json else {
@@ -109,7 +109,9 @@ enum LabRun {
             let folder = options.sample.map { URL(fileURLWithPath: $0).deletingLastPathComponent().path } ?? "."
             let disk = options.checkOnly ? nil : try? FileManager.default.attributesOfFileSystem(forPath: folder)
             if let free = disk?[.systemFreeSize] as? NSNumber {
-                for plan in plans { try plan.workload?.checkSpace(in: plan, freeBytes: free.doubleValue) }
+                for load in plans.flatMap(\.loads) {
+                    try load.workload?.checkSpace(in: load, freeBytes: free.doubleValue)
+                }
             }
             let server = try options.servers.program()
             for plan in plans where settings[plan.serverArguments] == nil {
@@ -129,7 +131,7 @@ enum LabRun {
     }
 
     private static func check(_ plan: SuitePlan, on target: Target) throws(LoadGenError) {
-        try target.check(plan)
+        for load in plan.loads { try target.check(load) }
         guard plan.kind == .failover, target.respEndpoints.isEmpty else { return }
         throw .cluster(
             "failover writes over RESP, but no member reports a RESP address: start the servers with --resp (and "

@@ -37,8 +37,9 @@ package enum LoadGenProgram {
 
     private static func run(_ line: ExpandedLine) throws(LoadGenError) -> ExitStatus {
         let command: any ParsableCommand
+        let words = try line.withFirstLoad()
         do {
-            command = try LoadGenCommand.parseAsRoot(StorageCommand.normalise(line.words))
+            command = try LoadGenCommand.parseAsRoot(StorageCommand.normalise(words))
         } catch {
             let text = LoadGenCommand.fullMessage(for: error) + "\n"
             guard LoadGenCommand.exitCode(for: error) != .success else {

@@ -12,8 +12,8 @@ struct MergeCommand: ParsableCommand, DirectCommand {
         commandName: "merge",
         abstract: "Merges the runs of several load generators that ran at the same time.",
         discussion: """
-            Histograms are merged, never percentiles. Generators begin together with `run … --meet NAME/COUNT`; the \
-            result says whether they did, and how far their clocks were apart.
+            Histograms are merged, never percentiles. The result says whether the generators ran together. Each \
+            generator of one `run … --meet NAME/COUNT` has the total already, so any of them is enough.
             """)
 
     @Argument(help: "Runs: ids, folders, paths of run.json, or files with what `run --json` printed.")
@@ -34,21 +34,26 @@ struct MergeCommand: ParsableCommand, DirectCommand {
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         var parts: [RunReport] = []
         for run in runs { parts.append(try read(run)) }
-        guard var merged = parts.first, parts.count > 1 else { throw .usage("name two runs or more") }
+        guard var merged = parts.first else { throw .usage("name two runs or more") }
+        let totals = parts.filter { $0.meeting?.isTotal == true }
+        guard totals.isEmpty || parts.allSatisfy({ $0.meeting?.id == merged.meeting?.id }) else {
+            throw .usage("these generators did not all start together; merge only the runs of one --meet")
+        }
+        guard !totals.isEmpty || parts.count > 1 else { throw .usage("name two runs or more") }
         // Generators that start in the same second may get the same name.
-        for named in Dictionary(grouping: parts, by: \.run).values {
+        for named in Dictionary(grouping: parts, by: \.run).values where totals.isEmpty {
             guard Set(named.map(\.scenarios)).count == named.count else { throw .usage("a run is named twice") }
         }
-        merged.name = name
+        (merged.scenarios, merged.checks, merged.meeting) = ([], [], nil)
+        merged = totals.first ?? merged
+        (merged.name, merged.seconds) = (name, parts.map(\.seconds).max() ?? 0)
+        let load = merged.identity.load
         merged.command = [ProgramName.loadGen] + Secrets.hidden(in: arguments)
-        merged.scenarios = []
-        merged.checks = []
-        merged.meeting = nil
-        merged.seconds = parts.map(\.seconds).max() ?? 0
         var files: [String] = []
         do throws(LabError) {
-            try RunMerge.add(parts, to: &merged)
+            if totals.isEmpty { try RunMerge.add(parts, to: &merged) }
             if let started = WallTime(iso8601: merged.started) { merged.nameRun(started: started) }
+            merged.identity.load = load
             merged.run += Self.suffix(for: parts.map(\.run))
             if !noWrite { files = try RunFiles.write(merged, results: results) }
         } catch {

@@ -20,6 +20,7 @@ package struct KeyValuePlan: Sendable {
     var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
     var silenceSeconds: Double = .infinity
     var onInterruption: InterruptionRule = .fail
+    var control: LoopControl?
 
     package init(
         route: Route, target: String, clients: Int, threads: Int, warmupSeconds: Double, windowSeconds: Double,
@@ -61,7 +62,7 @@ package struct KeyValuePlan: Sendable {
             var loop = LoopPlan(
                 clients: shares[index].count, warmupSeconds: warmupSeconds, windowSeconds: windowSeconds)
             (loop.giveUpSeconds, loop.silenceSeconds) = (giveUpSeconds, silenceSeconds)
-            loop.onInterruption = onInterruption
+            (loop.control, loop.onInterruption) = (control, onInterruption)
             loop.pace = rate.map {
                 Pace(
                     arrivals: .poisson(seed: seed ^ UInt64(index)), perSecond: $0 / Double(shares.count),

@@ -2,6 +2,7 @@
 // needs no file. The file's notes become options too. They then survive a restart as a release build, and a repeated
 // run.
 import CommandOptions
+import LabScenarios
 import LoadCore
 import UserInput
 
@@ -36,6 +37,13 @@ struct ExpandedLine {
         file.removeNotes(about: ofSides)
         words.replaceSubrange(index...index, with: file.entries.map(\.word) + file.notes.map { "--note=\($0)" })
         self.file = file
+    }
+
+    /// The words for the parser. The first `--load` is the command's own workload, whose options the others replace.
+    func withFirstLoad() throws(LoadGenError) -> [String] {
+        guard Self.commands.contains(Array(words.prefix(1))), let first = Self.values(of: "--load", in: words).first
+        else { return words }
+        return try [words[0]] + LoadWords(first).words + words.dropFirst()
     }
 
     /// The notes on settings of the file that LoadGen does not follow.

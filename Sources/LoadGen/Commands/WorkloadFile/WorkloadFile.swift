@@ -1,5 +1,6 @@
-// A workload as a YAML file: the name of a workload, and the options that describe its load. The file only yields
-// words of a command line. The commands parse and check those, so a file can't mean anything else than the options do.
+// A scenario as a YAML file: a workload with its options, or several loads, and faults. The file only yields words of
+// a command line. The commands parse and check those, so a file can't mean anything else than the options do.
+import Base
 import CommandOptions
 import DocumentInput
 import LabKit
@@ -21,16 +22,13 @@ struct WorkloadFile {
         var word: String { key == WorkloadFile.workloadKey ? value : "--\(key)=\(value)" }
     }
 
-    /// The keys that a file may have. None names an address, a path, a program or a server's flag, because a file from
-    /// an untrusted source must be safe to run.
-    static let keys: [String] = [
-        workloadKey, "name", "protocol", "clients", "connections", "rate", "duration", "warmup", "seed", "threshold",
-        "mix", "distribution", "keys", "value-size", "ttl", "scan-length", "topics", "partitions", "replicas",
-        "topic-setting", "record-size", "record-keys", "batch", "compression", "acks", "readers", "slo", "rates",
-        "page-cache", "tombstones", "commit-interval", "transaction-records", "aborts", "transactions", "key-size",
-        "speed", "preload", "key-order",
-        "compressibility",
-    ]
+    /// The keys that a file may have, and each of its `loads`. A fault's command runs only with `--allow-faults`.
+    static let keys: [String] =
+        [workloadKey] + LoadWords.names + [
+            "seed", "slo", "rates", "page-cache", "commit-interval", "transaction-records", "aborts", "transactions",
+            "speed", "preload", "key-order", "loads", "faults",
+        ]
+    private static let keysOfLoad: [String] = [workloadKey, "start"] + LoadWords.names
     private static let workloadKey: String = "workload"
     /// The size limit of a workload file. A larger one is refused.
     private static let bytesMax: Int = 1 << 20
@@ -39,6 +37,8 @@ struct WorkloadFile {
     private let path: String
     /// The workload comes first.
     private(set) var entries: [Entry] = []
+    /// The entries inside of `loads`, for their lines.
+    private var inner: [Entry] = []
     private var differences: [ForeignWorkload.Note] = []
 
     /// - Throws: a usage error that begins with the path and, if the file could be read, the line.
@@ -73,7 +73,7 @@ struct WorkloadFile {
             let found = root == .null ? "is empty" : "holds \(root.kind), not keys with values"
             throw failure("the file \(found); \(Self.example)", at: document.line(of: []) ?? 1)
         }
-        let isOwn = fields.contains { $0.name == Self.workloadKey }
+        let isOwn = fields.contains { $0.name == Self.workloadKey || $0.name == "loads" }
         if !isOwn, fields.contains(where: { ForeignWorkload.keysOfOpenMessaging.contains($0.name) }) {
             let settings = fields.map {
                 Entry(
@@ -83,11 +83,7 @@ struct WorkloadFile {
             adopt(try ForeignWorkload(openMessaging: settings, path: path))
             return
         }
-        for field in fields { try add(field, of: document) }
-        guard let index = entries.firstIndex(where: { $0.key == Self.workloadKey }) else {
-            throw failure("the key 'workload' is missing; \(Self.example)", at: document.line(of: []) ?? 1)
-        }
-        entries.insert(entries.remove(at: index), at: 0)
+        try add(fields, among: Self.keys, below: [], of: document)
     }
 
     /// How LoadGen differs from the benchmark that this file was written for. Each note begins with the file and line.
@@ -117,7 +113,7 @@ struct WorkloadFile {
     /// Puts the file and the line before a usage error that names one of the file's options. Returns nil for any other.
     func located(_ message: String) -> String? {
         for mention in message.matches(of: /--([a-z][a-z-]*)/) {
-            let named = entries.filter { $0.key == mention.1 }
+            let named = (entries + inner).filter { $0.key == mention.1 }
             guard let entry = named.first(where: { message.contains($0.value) }) ?? named.first else { continue }
             return failure(message, at: entry.line).description
         }
@@ -129,11 +125,50 @@ struct WorkloadFile {
         differences = foreign.notes.sorted { $0.line ?? 0 < $1.line ?? 0 }
     }
 
-    private mutating func add(_ field: JSONValue.Field, of document: YAMLDocument) throws(LoadGenError) {
-        func line(_ below: String...) -> Int { document.line(of: [field.name] + below) ?? 1 }
-        let key = try key(field.name, at: line())
+    /// Adds the keys of the file, or of one of its loads.
+    private mutating func add(
+        _ fields: [JSONValue.Field], among keys: [String], below place: [String], of document: YAMLDocument
+    ) throws(LoadGenError) {
+        for field in fields { try add(field, among: keys, below: place, of: document) }
+        let index = entries.firstIndex { $0.key == Self.workloadKey }
+        guard (index == nil) == entries.contains(where: { $0.key == "load" }) else {
+            let reason = index == nil ? "the key 'workload' is missing; \(Self.example)" : "give 'workload' or 'loads'"
+            throw failure(reason, at: document.line(of: place) ?? 1)
+        }
+        if let index { entries.insert(entries.remove(at: index), at: 0) }
+    }
+
+    private mutating func load(_ value: JSONValue, at place: [String], of document: YAMLDocument) throws(LoadGenError)
+        -> Entry
+    {
+        let line = document.line(of: place) ?? 1
+        guard case .object(let fields) = value else { throw failure("a load has keys; \(Self.example)", at: line) }
+        var load = self
+        load.entries = []
+        try load.add(fields, among: Self.keysOfLoad, below: place, of: document)
+        inner += load.entries
+        return Entry(key: "load", value: load.entries.map(\.word.shellWord).joined(separator: " "), line: line)
+    }
+
+    private mutating func add(
+        _ field: JSONValue.Field, among keys: [String], below place: [String], of document: YAMLDocument
+    ) throws(LoadGenError) {
+        func line(_ below: String...) -> Int { document.line(of: place + [field.name] + below) ?? 1 }
+        let key = try key(field.name, among: keys, at: line())
         var items: [Entry] = []
         switch (key, field.value) {
+        case ("loads", .array(let values)):
+            for (index, value) in values.enumerated() {
+                items.append(try load(value, at: [field.name, "\(index)"], of: document))
+            }
+        case ("faults", .object(let pairs)):
+            for pair in pairs {
+                let fault = try entry(key, pair.value, at: line(pair.name))
+                items.append(
+                    Entry(key: "at", value: pair.name.replacing(" ", with: "") + " " + fault.value, line: fault.line))
+            }
+        case ("loads", _): throw failure("'loads' is a list; begin each load with '- workload:'", at: line())
+        case ("faults", _): throw failure("'faults' has times as keys, as in '30s: kill leader for 5s'", at: line())
         case ("mix", .object(let pairs)), ("topic-setting", .object(let pairs)):
             for pair in pairs {
                 var item = try entry(key, pair.value, at: line(pair.name))
@@ -153,15 +188,15 @@ struct WorkloadFile {
         entries += items
     }
 
-    /// Returns the one of ``keys`` that `name` means.
-    private func key(_ name: String, at line: Int) throws(LoadGenError) -> String {
-        guard let key = TypedValue.choice(name, among: Self.keys) else {
+    /// Returns the one of `keys` that `name` means.
+    private func key(_ name: String, among keys: [String], at line: Int) throws(LoadGenError) -> String {
+        guard let key = TypedValue.choice(name, among: keys) else {
             let run = DeclaredCommand(RunCommand.self)
             let word = TypedValue.word(name)
             let reason =
                 run.optionNames.contains(word) || run.flagNames.contains(word)
                 ? "does not describe a load; give --\(word) on the command line"
-                : "is not a known key; " + NearestName.hint(word, in: Self.keys)
+                : "is not a known key; " + NearestName.hint(word, in: keys)
             throw failure("\(TypedValue.quoted(name)) \(reason)", at: line)
         }
         if let earlier = entries.first(where: { $0.key == key }) {

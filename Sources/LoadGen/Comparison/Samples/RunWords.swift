@@ -15,7 +15,7 @@ struct RunWords {
     /// Options of `run` that a comparison sets itself, or that would leave it without a sample.
     private static let reserved: Set<String> = [
         "sample", "check-only", "dry-run", "seed", "results", "json", "no-write", "keep-data", "strict", "meet",
-        "vary",
+        "vary", "stop-early",
     ]
 
     /// The words that are neither an option nor its value.

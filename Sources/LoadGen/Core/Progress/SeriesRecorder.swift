@@ -81,8 +81,15 @@ package final class SeriesRecorder: Sendable {
     }
 
     /// Sets the labels of the live metrics.
-    package func identify(_ identity: RunIdentity, generator: String?) {
-        state.withLock { ($0.metrics.identity, $0.metrics.generator) = (identity, generator) }
+    /// - Parameter showsOthers: whether they include those of the other generators.
+    package func identify(_ identity: RunIdentity, generator: String?, showsOthers: Bool) {
+        state.withLock {
+            ($0.metrics.identity, $0.metrics.generator, $0.metrics.showsOthers) = (identity, generator, showsOthers)
+        }
+    }
+
+    package func note(_ loads: [LiveLoad], ofGenerator generator: String) {
+        state.withLock { $0.metrics.others[generator] = loads }
     }
 
     /// The current totals, updated at least once a second.

@@ -4,7 +4,13 @@
 internal import CZlib
 internal import Foundation
 
-extension LatencyHistogram {
+extension LatencyHistogram: Codable {
+    /// Reads the text of ``encoded``.
+    public init(from decoder: any Decoder) throws { try self.init(encoded: String(from: decoder)) }
+
+    /// Writes the text of ``encoded``.
+    public func encode(to encoder: any Encoder) throws { try encoded.encode(to: encoder) }
+
     /// The histogram in HdrHistogram's base64 encoding, which begins with `HIST`.
     public var encoded: String { Data(HistogramCode.compressed(self)).base64EncodedString() }
 

@@ -2,6 +2,16 @@
 // runs. The `op` label is missing, because a scenario's operation is not known yet.
 internal import Telemetry
 
+/// What one generator has counted for a scenario so far, with its warm-up.
+package struct LiveLoad: Codable, Sendable {
+    let name: String
+    let clock: String
+    package var counts: OperationCounts = OperationCounts()
+    var latencies: LatencyHistogram = LatencyHistogram(.coarse)
+    var isActive: Bool = true
+    var duePerSecond: Double = 0
+}
+
 /// The counters and gauges of one run. They are empty until `identity` is set.
 public struct LiveMetrics: Sendable {
     /// One value of one series.
@@ -12,15 +22,6 @@ public struct LiveMetrics: Sendable {
         public var labels: [String: String]
         /// The current value.
         public var value: Double
-    }
-
-    private struct Scenario {
-        var name: String
-        var clock: String
-        var counts = OperationCounts()
-        var latencies = LatencyHistogram(.coarse)
-        var isActive = true
-        var duePerSecond: Double = 0
     }
 
     private struct Process {
@@ -42,7 +43,10 @@ public struct LiveMetrics: Sendable {
     public var identity: RunIdentity?
     /// Tells this generator from others that load the same cluster; nil if it is alone.
     package var generator: String?
-    private var scenarios: [Scenario] = []
+    package private(set) var loads: [LiveLoad] = []
+    /// Those of the other generators, by their labels, and whether this generator exports them too.
+    package var others: [String: [LiveLoad]] = [:]
+    package var showsOthers: Bool = false
     private var processes: [Process] = []
 
     /// Creates an empty set of metrics.
@@ -52,26 +56,35 @@ public struct LiveMetrics: Sendable {
     ///
     /// In an open loop, latencies count from the time at which an operation was due.
     public mutating func begin(_ scenario: String, loop: ScenarioResult.Loop?) {
-        if let place = scenarios.firstIndex(where: { $0.name == scenario }) {
-            scenarios[place].isActive = true
+        if let place = loads.firstIndex(where: { $0.name == scenario }) {
+            loads[place].isActive = true
         } else {
-            scenarios.append(Scenario(name: scenario, clock: loop == .open ? "response" : "service"))
+            loads.append(LiveLoad(name: scenario, clock: loop == .open ? "response" : "service"))
         }
     }
 
     package mutating func end(_ scenario: String) {
-        guard let place = scenarios.firstIndex(where: { $0.name == scenario }) else { return }
-        (scenarios[place].isActive, scenarios[place].duePerSecond) = (false, 0)
+        guard let place = loads.firstIndex(where: { $0.name == scenario }) else { return }
+        (loads[place].isActive, loads[place].duePerSecond) = (false, 0)
     }
 
     /// Adds an interval of a scenario that is under way.
     package mutating func add(
         _ counts: OperationCounts, _ latencies: LatencyHistogram, duePerSecond: Double, to scenario: String
     ) {
-        guard let place = scenarios.firstIndex(where: { $0.name == scenario }) else { return }
-        scenarios[place].counts = scenarios[place].counts + counts
-        scenarios[place].latencies.merge(latencies)
-        scenarios[place].duePerSecond = duePerSecond
+        guard let place = loads.firstIndex(where: { $0.name == scenario }) else { return }
+        loads[place].counts = loads[place].counts + counts
+        loads[place].latencies.merge(latencies)
+        loads[place].duePerSecond = duePerSecond
+    }
+
+    /// The sum of all generators; nil if none has begun the scenario.
+    package func total(of scenario: String) -> LiveLoad? {
+        let parts = (loads + others.values.joined()).filter { $0.name == scenario }
+        return parts.dropFirst().reduce(into: parts.first) { total, part in
+            total?.latencies.merge(part.latencies)
+            total?.counts = parts.reduce(OperationCounts()) { $0 + $1.counts }
+        }
     }
 
     /// Sets the current CPU and memory use of a process.
@@ -104,22 +117,46 @@ public struct LiveMetrics: Sendable {
         }
     }
 
-    private var families: [Family] {
-        guard var identity = identity?.metricLabels else { return [] }
-        if let generator { identity.append(("generator", generator)) }
-        return [
-            operations(identity), activity(identity), offers(identity), latencies(identity, "response"),
-            latencies(identity, "service"),
-        ]
-        .filter { !$0.samples.isEmpty } + usage(identity)
+    /// The samples of a run's results, with the label of this generator.
+    /// - Parameter results: as ``PrometheusReport`` writes them.
+    package func samples(of results: String) -> [Sample] {
+        results.split(separator: "\n").compactMap { line in
+            guard let match = line.wholeMatch(of: /(\w+)\{(.*)\} (\S+)/), let value = Double(match.3) else {
+                return nil
+            }
+            var labels = generator.map { ["generator": $0] } ?? [:]
+            for label in match.2.matches(of: /(\w+)="((?:[^"\\]|\\.)+)"/) {
+                labels[String(label.1)] = String(label.2.replacing(/\\(.)/) { $0.1 == "n" ? "\n" : $0.1 })
+            }
+            return Sample(name: String(match.1), labels: labels, value: value)
+        }
     }
 
-    private func operations(_ identity: Labels) -> Family {
+    private typealias Labelled = (labels: Labels, load: LiveLoad)
+
+    private var families: [Family] {
+        guard let identity = identity?.metricLabels else { return [] }
+        func labels(_ generator: String?) -> Labels { identity + (generator.map { [("generator", $0)] } ?? []) }
+        let generators =
+            [(generator, loads)] + others.filter { _ in showsOthers }.sorted { $0.key < $1.key }.map { ($0, $1) }
+        let all: [Labelled] = generators.flatMap { generator, loads in
+            loads.map { (labels(generator) + [("scenario", $0.name)], $0) }
+        }
+        let activity = Family(
+            name: "loadgen_scenario_active", kind: .gauge, help: "1 for each scenario that runs now.",
+            samples: all.map { ("", $0, $1.isActive ? 1 : 0) })
+        let offers = Family(
+            name: "loadgen_due_operations_per_second", kind: .gauge, help: "The rate that an open loop offers now.",
+            samples: all.filter { $1.clock == "response" }.map { ("", $0, $1.duePerSecond) })
+        return [operations(all), activity, offers, latencies(all, "response"), latencies(all, "service")]
+            .filter { !$0.samples.isEmpty } + usage(labels(generator))
+    }
+
+    private func operations(_ all: [Labelled]) -> Family {
         var family = Family(
             name: "loadgen_operations_total", kind: .counter, help: OpenMetricsReport.operationsHelp)
-        for scenario in scenarios {
-            let labels = identity + [("scenario", scenario.name)]
-            let counts = scenario.counts
+        for (labels, load) in all {
+            let counts = load.counts
             for (outcome, count) in [("ok", counts.ok), ("error", counts.error), ("unknown", counts.unknown)] {
                 family.samples.append(("", labels + [("outcome", outcome)], Double(count)))
             }
@@ -127,25 +164,11 @@ public struct LiveMetrics: Sendable {
         return family
     }
 
-    private func activity(_ identity: Labels) -> Family {
-        Family(
-            name: "loadgen_scenario_active", kind: .gauge, help: "1 for each scenario that runs now.",
-            samples: scenarios.map { ("", identity + [("scenario", $0.name)], $0.isActive ? 1 : 0) })
-    }
-
-    private func offers(_ identity: Labels) -> Family {
-        let paced = scenarios.filter { $0.clock == "response" }
-        return Family(
-            name: "loadgen_due_operations_per_second", kind: .gauge, help: "The rate that an open loop offers now.",
-            samples: paced.map { ("", identity + [("scenario", $0.name)], $0.duePerSecond) })
-    }
-
-    private func latencies(_ identity: Labels, _ clock: String) -> Family {
+    private func latencies(_ all: [Labelled], _ clock: String) -> Family {
         var family = Family(
             name: "loadgen_\(clock)_seconds", kind: .histogram, help: OpenMetricsReport.latencyHelp(clock))
         let ladder = LatencySummary.bucketLadder
-        for scenario in scenarios where scenario.clock == clock && scenario.latencies.count > 0 {
-            let labels = identity + [("scenario", scenario.name)]
+        for (labels, scenario) in all where scenario.clock == clock && scenario.latencies.count > 0 {
             let bounds = ladder.map { PrometheusText.number(Double($0) / 1e9) } + ["+Inf"]
             let counts = scenario.latencies.cumulativeCounts(at: ladder) + [scenario.latencies.count]
             for (bound, count) in zip(bounds, counts) {

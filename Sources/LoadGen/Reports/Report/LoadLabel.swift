@@ -3,12 +3,13 @@
 
 enum LoadLabel {
     private static let ignoredFlags: Set<String> = [
-        "--no-write", "--json", "--details", "--verbose", "--keep-data", "--strict", "--debug-ok",
+        "--no-write", "--json", "--details", "--verbose", "--keep-data", "--strict", "--debug-ok", "--allow-faults",
+        "--stop-early",
     ]
     private static let ignoredOptions: Set<Substring> = [
         "--seed", "--name", "--results", "--progress", "--threshold", "--meet", "--sample", "--server-processes",
         "--metrics-listen", "--remote-write", "--push-gateway", "--ca-file", "--cert-file", "--key-file", "--user",
-        "--password-file", "--token-file",
+        "--password-file", "--token-file", "--fault-command", "--meet-at",
     ]
 
     /// Returns a run's command line as sorted options, such as `--fault=kill`, without the suite and the notes.

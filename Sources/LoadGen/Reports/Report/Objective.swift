@@ -129,6 +129,24 @@ public struct Objective: Hashable, Sendable, CustomStringConvertible {
     /// Whether a condition limits the share of failed operations.
     package var limitsErrors: Bool { conditions.contains { $0.quantity == .errors } }
 
+    /// Returns a limit of a percentile or of the errors that so many operations have broken between two moments that no
+    /// later ones can make up for it.
+    /// - Parameter planned: the operations of the whole window.
+    package func lost(from before: LiveLoad, to now: LiveLoad, planned: Double, allowingErrors: Bool) -> String? {
+        func growth(_ count: (LiveLoad) -> UInt64) -> Double { Double(count(now)) - Double(count(before)) }
+        let (done, failed) = (growth(\.counts.ok), growth { $0.counts.error + $0.counts.unknown })
+        let all = max(planned, done + failed)
+        return conditions.first { condition in
+            if condition.quantity == .errors { return failed > condition.limit * all }
+            guard case .response(let quantile) = condition.quantity else { return false }
+            // The live histograms round by 1 %. One latency may stand for a batch of operations.
+            let bound = [UInt64(condition.limit * 1.02e9)]
+            let slow = growth { $0.latencies.count - $0.latencies.cumulativeCounts(at: bound)[0] }
+            return slow * done / max(1, growth(\.latencies.count)) + (allowingErrors ? 0 : failed) > (1 - quantile)
+                * all
+        }?.text
+    }
+
     /// Describes each condition that the point misses.
     ///
     /// A quantile with fewer than ten values beyond it is replaced by the maximum, which is never lower. A condition

@@ -12,6 +12,8 @@ public struct GeneratorMeeting: Codable, Hashable, Sendable {
     public var generators: Int
     /// The time of the meeting, since 1970. All generators saw the same event, so differences show clock skew.
     public var metMilliseconds: Int64
+    /// True if the run has the total of all generators; nil if it has only its own results.
+    package var isTotal: Bool?
 
     /// Records a meeting of generators.
     /// - Parameters:
@@ -68,7 +70,8 @@ public enum RunMerge {
     /// - Throws: ``LabError`` with the reason why the runs can't be merged.
     public static func add(_ parts: [RunReport], to merged: inout RunReport) throws(LabError) {
         guard let first = parts.first, parts.count > 1 else { throw LabError("a merge needs two runs or more") }
-        guard parts.allSatisfy({ $0.curve == nil && $0.failover == nil && $0.chaos == nil }) else {
+        guard parts.allSatisfy({ ($0.curve == nil || $0.meeting != nil) && $0.failover == nil && $0.chaos == nil })
+        else {
             throw LabError("runs of a search, a sweep or with faults can't be merged; merge only runs of plain load")
         }
         try checkMeetings(parts)
@@ -77,22 +80,9 @@ public enum RunMerge {
                 "the runs differ in durability (\(first.identity.durability) and \(other.identity.durability)); merge "
                     + "only runs of the same load")
         }
-        let names = Set(first.scenarios.map(\.scenario))
-        guard parts.allSatisfy({ Set($0.scenarios.map(\.scenario)) == names }) else {
-            throw LabError("the runs have different scenarios; merge only runs of the same load")
-        }
-        for result in first.scenarios {
-            let rows = parts.compactMap { part in part.scenarios.first { $0.scenario == result.scenario } }
-            if let other = rows.first(where: { !isAlike($0, result) }) {
-                throw LabError(
-                    "\(result.scenario) was not the same everywhere: '\(result.title)' and '\(other.title)' "
-                        + "(\(result.loop.rawValue) and \(other.loop.rawValue) loop)")
-            }
-            var together = try row(rows)
-            // Generators that did not meet read the servers' counters over different spans.
-            together.cost = first.meeting == nil ? nil : OperationCost.merged(rows.map(\.cost))
-            merged.scenarios.append(together)
-        }
+        merged.scenarios += try rows(parts.map(\.scenarios))
+        // Generators that did not meet read the servers' counters over different spans.
+        for place in merged.scenarios.indices where first.meeting == nil { merged.scenarios[place].cost = nil }
         merged.checks += checks(parts) + [together(parts)] + (clocks(parts).map { [$0] } ?? [])
         merged.add(parts.flatMap { $0.unchecked ?? [] }.map(CheckFinding.skipped))
         merged.verification = verification(parts.compactMap(\.verification))
@@ -101,6 +91,33 @@ public enum RunMerge {
             merged.state = part.state
             merged.failure = part.failure
         }
+    }
+
+    /// Merges the rows of the same name.
+    /// - Parameter parts: the rows of each generator.
+    package static func rows(_ parts: [[ScenarioResult]]) throws(LabError) -> [ScenarioResult] {
+        guard Set(parts.map { Set($0.map(\.scenario)) }).count == 1 else {
+            throw LabError("the runs have different scenarios; merge only runs of the same load")
+        }
+        return try parts[0].map { (result) throws(LabError) in
+            let rows = parts.compactMap { part in part.first { $0.scenario == result.scenario } }
+            if let other = rows.first(where: { !isAlike($0, result) }) {
+                throw LabError(
+                    "\(result.scenario) was not the same everywhere: '\(result.title)' and '\(other.title)' "
+                        + "(\(result.loop.rawValue) and \(other.loop.rawValue) loop)")
+            }
+            return try row(rows)
+        }
+    }
+
+    /// The trials of several generators at one rate as one, without its misses.
+    package static func point(_ points: [RatePoint]) throws(LabError) -> RatePoint {
+        func sum(_ value: (RatePoint) -> Double) -> Double { points.map(value).reduce(0, +) }
+        return RatePoint(
+            offeredPerSecond: sum(\.offeredPerSecond), achievedPerSecond: sum(\.achievedPerSecond),
+            windowSeconds: points[0].windowSeconds, response: try .merged(points.map(\.response)),
+            counts: points.reduce(OperationCounts()) { $0 + $1.counts }, backlogPerSecond: sum(\.backlogPerSecond),
+            latenessP99Seconds: points.map(\.latenessP99Seconds).max() ?? 0)
     }
 
     /// If generators met, the parts must be exactly the runs of that meeting.
@@ -137,6 +154,7 @@ public enum RunMerge {
         if row.service != nil { row.service = try LatencySummary.merged(rows.compactMap(\.service)) }
         if row.course != nil { row.course = LoadCourse(merging: rows.compactMap(\.course)) }
         (row.noise, row.scatter) = (WindowNoise.worst(of: rows.compactMap(\.noise)), rows.compactMap(\.scatter).max())
+        row.cost = OperationCost.merged(rows.map(\.cost))
         row.title = "\(rows.count) generators, each: \(row.title)"
         return row
     }
@@ -155,7 +173,8 @@ public enum RunMerge {
         return order.compactMap { found[$0] }
     }
 
-    private static func verification(_ parts: [VerificationResult]) -> VerificationResult? {
+    /// The results of several loads or generators as one.
+    package static func verification(_ parts: [VerificationResult]) -> VerificationResult? {
         guard var all = parts.first else { return nil }
         for part in parts.dropFirst() {
             all.keysChecked += part.keysChecked
@@ -179,7 +198,7 @@ public enum RunMerge {
     /// own clock; the others need clocks that agree.
     private static func together(_ parts: [RunReport]) -> Check {
         var worst = (scenario: "", share: 1.0)
-        let names = parts[0].scenarios.map(\.scenario)
+        let names = parts[0].curve == nil ? parts[0].scenarios.map(\.scenario) : [parts[0].suite]
         // The rows of a mix's kinds of operations are parts of the mix's own row.
         for name in names where !names.contains(where: { name.hasPrefix($0 + "_") }) {
             let spans = parts.compactMap { part -> (begin: Double, end: Double)? in
@@ -213,19 +232,24 @@ public enum RunMerge {
             detail: "the generators' clocks differ by at most \(NumberText.milliseconds(seconds)) ms", voidsRun: false)
     }
 
-    /// Merges the time series by combining the n-th interval of each generator.
+    /// Merges the time series by combining the n-th interval of each generator. Times, faults and processes are those
+    /// of the first.
     private static func series(_ parts: [RunReport]) -> RunSeries? {
         let all = parts.compactMap(\.series)
-        guard let first = all.first, all.count == parts.count else { return nil }
-        var merged = RunSeries(started: WallTime(milliseconds: first.startedMilliseconds))
-        for scenario in first.scenarios {
-            let courses = all.compactMap { series in
-                series.scenarios.first { $0.scenario == scenario.scenario }?.points
-            }
+        guard var merged = all.first, all.count == parts.count else { return nil }
+        let zeros = zip(all, parts).map { Double($0.startedMilliseconds - ($1.meeting?.metMilliseconds ?? 0)) / 1000 }
+        for (place, scenario) in all[0].scenarios.enumerated() {
+            // A search has a series of the same name for each rate.
+            let earlier = all[0].scenarios[..<place].count { $0.scenario == scenario.scenario }
+            let found = all.map { $0.scenarios.filter { $0.scenario == scenario.scenario }.dropFirst(earlier).first }
+            let courses = found.compactMap { $0?.points }
             var course = ScenarioSeries(
                 scenario: scenario.scenario, loop: scenario.loop, stepSeconds: scenario.stepSeconds)
-            for index in 0..<(courses.map(\.count).min() ?? 0) { course.append(point(courses.map { $0[index] })) }
-            merged.scenarios.append(course)
+            for index in 0..<(courses.map(\.count).max() ?? 0) {
+                course.append(point(courses.compactMap { $0.dropFirst(index).first }))
+            }
+            course.gaps = AnswerGap.union(zip(found, zeros).map { ($0?.gaps ?? [], $1 - zeros[0]) })
+            merged.scenarios[place] = course
         }
         return merged
     }

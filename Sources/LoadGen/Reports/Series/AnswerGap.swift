@@ -18,4 +18,17 @@ package struct AnswerGap: Codable, Hashable, Sendable {
     }
 
     package var untilSeconds: Double { fromSeconds + seconds }
+
+    /// The times in which any of several generators got no answer.
+    /// - Parameter parts: the gaps of each, and the seconds to add to their times.
+    static func union(_ parts: [(gaps: [AnswerGap], shift: Double)]) -> [AnswerGap] {
+        let all = parts.flatMap { gaps, shift in
+            gaps.map { AnswerGap(fromSeconds: $0.fromSeconds + shift, seconds: $0.seconds, isCensored: $0.isCensored) }
+        }
+        return all.sorted { $0.fromSeconds < $1.fromSeconds }.reduce(into: []) { union, gap in
+            guard let last = union.last, gap.fromSeconds <= last.untilSeconds else { return union.append(gap) }
+            union[union.count - 1].seconds = max(last.untilSeconds, gap.untilSeconds) - last.fromSeconds
+            union[union.count - 1].isCensored = last.isCensored || gap.isCensored
+        }
+    }
 }

@@ -65,7 +65,7 @@ package struct RateOptions: ParsableArguments {
         }
         // Give an operation up after twice the latency limit. By then the rate has failed, and a backlog would delay
         // the next trial.
-        if var load = suite.workload {
+        if var load = suite.workload, suite.faults.isEmpty {
             let limits = [objective] + load.thresholds.map(\.objective)
             load.giveUpSeconds = max(1, 2 * (limits.compactMap(\.responseSecondsMax).max() ?? 0))
             suite.workload = load

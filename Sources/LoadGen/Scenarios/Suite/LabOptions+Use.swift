@@ -14,7 +14,7 @@ extension LabOptions {
         let (ofKeys, delays): (Set<String>, Set<String>) = (["clients", "value-size"], ["slow-down", "link-delay"])
         return switch kind {
         case .main, .quick: ["allow-faults"]
-        case .run, .search, .sweep: ofSuites
+        case .run, .search, .sweep: ofSuites.subtracting(["allow-faults"])
         case .kubernetes: ofSuites.union(KubernetesOptions.useless(self).map(\.key))
         case .failover: delays.union(["no-failover", "verbose", "clients", "partitions", "duration"])
         case .chaos: ofSuites.union(delays).union(Self.endpointNames).union(["clients", "partitions", "quick"])

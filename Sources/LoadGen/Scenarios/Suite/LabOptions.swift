@@ -125,7 +125,7 @@ package struct LabOptions: ParsableArguments {
     @Flag(help: "Don't kill leaders under load. Every node is still restarted before the data is read back.")
     var noFailover = false
 
-    @Flag(help: "With --endpoints: allow failover to move the leadership of the keys from member to member.")
+    @Flag(help: "Permit a scenario's commands, and transfers of the leadership behind --endpoints.")
     var allowFaults = false
 
     @Option(
@@ -145,6 +145,18 @@ package struct LabOptions: ParsableArguments {
     /// For a comparison: a file for run.json, in place of all other results.
     @Option(help: .hidden)
     package var sample: String?
+
+    /// For a process of `--workers`: the options that say where it sends its load, and that it reports nothing itself.
+    @Option(help: .hidden)
+    var worker: String?
+
+    /// The options for the target and the results.
+    package var ofProcess: LabOptions {
+        get throws(LoadGenError) {
+            guard let worker else { return self }
+            return try LoadGenError.wrapping(Self.parse(ShellWords.split(worker, of: "--worker")))
+        }
+    }
 
     /// For a comparison: a sample reads its writes back, also from the embedded cluster.
     @Flag(help: .hidden)
@@ -186,11 +198,20 @@ package struct LabOptions: ParsableArguments {
         var plans: [SuitePlan] = []
         for fault in faults {
             plan.fault = fault
-            plan.network = try network(needsPartitions: fault.needsPartitions)
-            plan.serverArguments = try serverArguments(diskFaults: self.faults(kind).disk + fault.diskFaults)
-            plans.append(plan)
+            var own = plan
+            try prepare(&own, for: [fault])
+            plans.append(own)
         }
         return plans
+    }
+
+    /// Gives the embedded cluster the network and the disks that these faults need.
+    func prepare(_ plan: inout SuitePlan, for leaderFaults: [LeaderFault]) throws(LoadGenError) {
+        let disk = faults(plan.kind).disk
+        let added = try plan.serverArguments.dropFirst(serverArguments(diskFaults: disk).count)
+        plan.network = try network(needsPartitions: leaderFaults.contains(where: \.needsPartitions))
+        plan.serverArguments = try serverArguments(diskFaults: disk + Set(leaderFaults.flatMap(\.diskFaults))) + added
+        try checkServers(plan)
     }
 
     /// Returns the requested network, or by default the simplest one that is sufficient.
@@ -287,9 +308,9 @@ package struct LabOptions: ParsableArguments {
         if endpoints == nil, let flag = access.arguments.first {
             throw .usage("\(flag) needs --endpoints; LoadGen secures its own cluster with --security")
         }
-        if allowFaults, endpoints == nil || plan.kind != .failover {
+        if allowFaults, !hasWorkload, endpoints == nil || plan.kind != .failover {
             throw LoadGenError.usage(
-                "--allow-faults is for failover with --endpoints; a cluster that LoadGen starts does not need it")
+                "--allow-faults is for scenarios, and for failover with --endpoints: leave it out")
         }
         if endpoints != nil, plan.kind == .failover {
             guard allowFaults else {

@@ -59,21 +59,35 @@ extension RunRecord {
             detail: example ?? "every value read was the newest acknowledged one", isAboutData: true)
     }
 
-    /// Adds a check that the rows of a workload meet the user's thresholds, if there are any.
-    /// - Parameter rows: the workload's rows; the first is the row of all operations.
-    func checkThresholds(_ thresholds: [WorkloadPlan.Threshold], of rows: [ScenarioResult]) {
-        guard !thresholds.isEmpty else { return }
+    /// Adds a check that the loads of a complete run meet their thresholds, if there are any.
+    func checkThresholds() {
+        guard report.state == .complete, !thresholds.isEmpty else { return }
+        let isAlone = Set(report.scenarios.map(\.load)).count == 1
         addThresholdCheck(
-            misses: thresholds.flatMap { threshold -> [String] in
-                let row = threshold.kind.map { kind in rows.first { $0.operation == "\(kind)" } } ?? rows.first
-                let allowsErrors = thresholds.contains {
-                    $0.objective.limitsErrors && ($0.kind == nil || $0.kind == threshold.kind)
+            misses: thresholds.sorted { $0.key < $1.key }.flatMap { name, limits in
+                Self.misses(limits, of: report.scenarios.filter { $0.load == name }).map {
+                    isAlone ? $0 : "\(name): \($0)"
                 }
-                let misses =
-                    row.map { threshold.objective.misses(of: RatePoint($0), allowingErrors: allowsErrors) }
-                    ?? ["nothing was measured"]
-                return misses.map { miss in threshold.kind.map { "\($0):\(miss)" } ?? miss }
             })
+    }
+
+    /// The same at once, for a workload that has one generator and no other load beside it.
+    func checkThresholds(_ thresholds: [WorkloadPlan.Threshold], of rows: [ScenarioResult]) {
+        if !thresholds.isEmpty { addThresholdCheck(misses: Self.misses(thresholds, of: rows)) }
+    }
+
+    /// - Parameter rows: a load's rows; the first is the row of all operations.
+    static func misses(_ thresholds: [WorkloadPlan.Threshold], of rows: [ScenarioResult]) -> [String] {
+        thresholds.flatMap { threshold -> [String] in
+            let row = threshold.kind.map { kind in rows.first { $0.operation == "\(kind)" } } ?? rows.first
+            let allowsErrors = thresholds.contains {
+                $0.objective.limitsErrors && ($0.kind == nil || $0.kind == threshold.kind)
+            }
+            let misses =
+                row.map { threshold.objective.misses(of: RatePoint($0), allowingErrors: allowsErrors) }
+                ?? ["nothing was measured"]
+            return misses.map { miss in threshold.kind.map { "\($0):\(miss)" } ?? miss }
+        }
     }
 
     /// Adds the check of the thresholds. It also fails if the data was not prepared as the workload describes.

@@ -23,6 +23,10 @@ final class RunRecord {
     private var warmups: [String: Double] = [:]
     private var fastestSyncSeconds: Double?
     private var hasWrites: Bool = false
+    /// The load whose rows are being added.
+    private var workload: WorkloadPlan?
+    /// The thresholds of each load that has rows, by the name of its first row.
+    private(set) var thresholds: [String: [WorkloadPlan.Threshold]] = [:]
     private let startedAt: UInt64 = MonotonicClock.now()
 
     /// The window that is being measured, or whose rows are being added.
@@ -45,6 +49,15 @@ final class RunRecord {
     ) {
         (self.report, self.plan, self.machine) = (report, plan, machine)
         (self.progress, self.partial, self.servers) = (progress, partial, servers)
+        workload = plan.workload
+    }
+
+    var expectsFaults: Bool { !plan.faults.isEmpty }
+
+    /// Says that the next rows are those of this load. Its thresholds are judged at the end of the run.
+    func turn(to load: WorkloadPlan, named name: String) {
+        workload = load
+        if !load.thresholds.isEmpty { thresholds[name] = load.thresholds }
     }
 
     private var seconds: Double { MonotonicClock.seconds(from: startedAt, to: MonotonicClock.now()) }
@@ -92,7 +105,7 @@ final class RunRecord {
     /// Adds the facts about a row that only the run knows: its noise, its durability and the disk.
     private func completed(_ given: RowEvidence) -> RowEvidence {
         var evidence = given
-        let (row, workload) = (given.row, plan.workload)
+        let row = given.row
         let mixWrites = row.operation == "mixed" && workload?.writtenKind != nil
         let onlyWrites =
             mixWrites && row.reads == nil && row.replay == nil && workload?.mix.read == 0 && workload?.mix.scan == 0
@@ -194,18 +207,27 @@ final class RunRecord {
         report.nameRun(started: started)
     }
 
-    /// Adds what the run's generators have measured. This process judges the machine, its disk and the build itself.
-    func merge(_ parts: [RunReport]) throws(LoadGenError) {
-        var merged = report
-        try LoadGenError.wrapping(RunMerge.add(parts, to: &merged))
-        merged.checks.removeAll { $0.check == "release_build" || CheckTable.isAboutMachine($0.check) }
-        merged.unchecked = nil
-        let rows = exchange(&merged.scenarios, with: [])
-        report = merged
-        for (place, var row) in rows.enumerated() {
-            row.noise = nil
-            if place == 0 { add(load: RowEvidence(row)) } else { add(rows: [row]) }
+    /// Replaces this generator's results with the total of all, among which they are.
+    /// - Parameter ofWorkers: the first has started the others. It alone can judge the machine and its disk.
+    func merge(_ all: [RunReport], ofWorkers: Bool) throws(LoadGenError) {
+        var parts = all
+        for place in parts.indices.dropFirst() where ofWorkers {
+            parts[place].checks.removeAll { CheckTable.isAboutMachine($0.check) }
+            parts[place].unchecked = nil
+            for row in parts[place].scenarios.indices { parts[place].scenarios[row].noise = nil }
         }
+        // The failure of one generator ends the others too.
+        let cause = parts.firstIndex { $0.state == .failed } ?? parts.firstIndex { $0.state == .aborted }
+        if let cause, report.state != .failed { report.state = parts[cause].state }
+        if let cause, report.failure == nil {
+            report.failure = parts[cause].failure.map { "generator \(cause): \($0)" }
+        }
+        var total = report
+        (total.scenarios, total.checks, total.unchecked) = ([], [], nil)
+        try LoadGenError.wrapping(RunMerge.add(parts, to: &total))
+        (total.state, total.failure) = (report.state, report.failure)
+        total.meeting?.isTotal = true
+        report = total
     }
 
     func fail(_ error: LoadGenError) {

@@ -11,7 +11,8 @@ enum Scenario: Hashable {
     case workload(WorkloadPlan)
     case rates(RatePlan, WorkloadPlan)
     case kubernetes(KubernetesPlan)
-    case groups, partitions, soak, failover, chaos
+    case soak(WorkloadPlan)
+    case groups, partitions, failover, chaos
     /// Says why a scenario does not run.
     case leftOut(String)
     case verify
@@ -20,7 +21,7 @@ enum Scenario: Hashable {
     var steps: Int {
         switch self {
         case .brokerRows: Suite.brokerSteps
-        case .workload(let workload), .rates(_, let workload): workload.prepares && workload.generators == 1 ? 2 : 1
+        case .workload(let workload), .rates(_, let workload): workload.prepares ? 2 : 1
         case .kubernetes: 3
         // The workload counts the loading of its keys.
         case .leftOut, .dataSet: 0
@@ -36,8 +37,8 @@ extension SuitePlan {
         let isEmbedded = target.cluster != nil
         var start: [Scenario] = isEmbedded ? [.start] : []
         if let dataSet, let workload { start.insert(.dataSet(dataSet, workload), at: 0) }
-        // Several generators each read back their own writes. A comparison throws its samples' clusters away.
-        let isUnread = workload?.generators ?? 1 > 1 || workload?.requests != nil || workload?.existingTopic != nil
+        // A comparison throws its samples' clusters away.
+        let isUnread = workload?.requests != nil || workload?.existingTopic != nil
         let verify: [Scenario] = isUnread || (isSample && isEmbedded && !isReadBack) ? [] : [.verify]
         switch kind {
         case .main, .quick:
@@ -58,7 +59,7 @@ extension SuitePlan {
         case .failover: return start + [.failover] + verify
         case .chaos: return start + [.chaos, .verify]
         case .partitions: return start + [.partitions]
-        case .soak: return start + [.soak]
+        case .soak: return start + (workload.map { [.soak($0)] } ?? []) + verify
         }
     }
 }
@@ -80,7 +81,7 @@ extension Suite {
         case (.kubernetes(let workload), _): try measure(workload)
         case (.groups, _): try consumerGroups()
         case (.partitions, .embedded(let cluster)): try manyPartitions(cluster)
-        case (.soak, .embedded(let cluster)): try soak(cluster)
+        case (.soak(let workload), .embedded(let cluster)): try soak(workload, on: cluster)
         case (.failover, .embedded(let cluster)): try failover(cluster)
         case (.failover, .running(let cluster)): try failover(cluster)
         case (.chaos, .embedded(let cluster)): try chaos(cluster)

@@ -22,6 +22,13 @@ package final class Suite {
     let written: WrittenData
     let noise: LocalNoiseMeter
     var repeatBudget: RepeatBudget
+    /// One for each load beside the plan's workload. They have their own plans, keys and topics, and share all else.
+    private(set) var besides: [Suite] = []
+    /// The servers' own label of their durability.
+    private(set) var promisedDurability: String = ServerFacts.unknown
+    /// Nil for a generator that is alone.
+    var team: Team?
+    var workers: Workers?
     /// Counts elections until faults begin.
     private var electionWatch: ElectionWatch?
     private var elections: (groups: Int, count: UInt64)?
@@ -38,10 +45,7 @@ package final class Suite {
         repeatBudget = RepeatBudget(quietTimeoutSeconds: plan.quietTimeoutSeconds)
         scenarios = plan.scenarios(on: target)
         self.started = started
-        codec = KeyValueCodec(
-            seed: plan.dataSet?.seed ?? Suite.keySeed(plan.seed, started: started, process: getpid()),
-            sizes: plan.valueSizes,
-            keyBytes: plan.workload?.keyBytes ?? KeyValueCodec.keySizes.lowerBound, payload: plan.workload?.payload)
+        codec = Self.codec(for: plan, started: started)
         let machine = report.environment
         let place = target.cluster == nil ? "running cluster" : "embedded \(NumberText.counted(plan.nodes, "node"))"
         progress = Progress(
@@ -57,6 +61,20 @@ package final class Suite {
         record = RunRecord(report, of: plan, on: noise, progress: progress, partial: partial, servers: servers)
         meter = RowMeter(target, record: record)
         written = WrittenData(on: target, codec: codec, record: record)
+        besides = plan.besides.map { Suite($0, beside: self) }
+    }
+
+    private init(_ plan: SuitePlan, beside first: Suite) {
+        (self.plan, target, scenarios, started) = (plan, first.target, [], first.started)
+        (progress, record, meter, noise) = (first.progress, first.record, first.meter, first.noise)
+        (repeatBudget, codec) = (first.repeatBudget, Self.codec(for: plan, started: first.started))
+        written = WrittenData(on: target, codec: codec, record: record)
+    }
+
+    private static func codec(for plan: SuitePlan, started: WallTime) -> KeyValueCodec {
+        KeyValueCodec(
+            seed: plan.dataSet?.seed ?? keySeed(plan.seed, started: started, process: getpid()), sizes: plan.valueSizes,
+            keyBytes: plan.workload?.keyBytes ?? KeyValueCodec.keySizes.lowerBound, payload: plan.workload?.payload)
     }
 
     /// The seed of a run's keys and topics. It includes time and process id, so a repeated seed does not reuse old keys
@@ -72,15 +90,18 @@ package final class Suite {
             try measure()
         } catch {
             record.fail(error)
+            team?.endLoads()
         }
         if let shortage = closeSpaceWatch() { record.fail(shortage) }
         closeWatch()
         meter.stop()
         let probed = noise.stop()
-        written.remove()
-        var series = course(progress.stop())
+        var series = progress.stop()
         series.disk = probed?.points
         record.endLoad(series: series, elections: elections, diskText: probed?.text)
+        leaveTeam()
+        record.checkThresholds()
+        for suite in [self] + besides { suite.written.remove() }
         target.cluster?.close(keepLogs: report.state == .failed || report.dataCheckFailed)
         return record.finish()
     }
@@ -101,23 +122,23 @@ package final class Suite {
 
     private func measure() throws(LoadGenError) {
         if target.cluster == nil { label(promised: report.identity.durability) }
+        let tags = ([self] + besides).map(\.codec.tagText).joined(separator: " or ")
         if let cluster = target.running {
             progress.say(
                 "the members are \(cluster.grpcEndpoints.joined(separator: ", ")). This run writes "
-                    + "topics that end with -\(codec.tagText) and keys that begin with \(codec.tagText), as fast as "
+                    + "topics that end with -\(tags) and keys that begin with \(tags), as fast as "
                     + "the cluster takes them, and removes them at its end")
             if cluster.respEndpoints.isEmpty {
                 progress.say("no member advertises a RESP address, so keys go over gRPC, which is slower")
             }
-            try written.register(in: cluster)
+            for suite in [self] + besides { try suite.written.register(in: cluster) }
         }
         if target.foreign != nil, let workload = plan.workload, workload.requests == nil {
-            progress.say(
-                "this run writes keys that begin with \(codec.tagText) or topics that end with it, and removes them")
+            progress.say("this run writes keys that begin with \(tags) or topics that end with it, and removes them")
         }
         if plan.workload?.requests?.isRead != true {
             spaceWatch = try SpaceWatch(
-                try target.spaceGauges(), generators: plan.workload?.meeting?.generators ?? 1,
+                try target.spaceGauges(), generators: plan.workload?.teamSize ?? 1,
                 writeLimit: plan.writeLimit, say: progress.say)
         }
         for scenario in scenarios {
@@ -156,12 +177,20 @@ package final class Suite {
         label(promised: facts.durability)
     }
 
-    private func label(promised: String) {
+    /// The durability of this plan's writes.
+    func durability(promised: String) -> String {
         var asked = plan.askedDurability
         if target.foreign != nil { asked.isKafkaToStrata = false }
-        let durability = asked.label(promised: promised, nodes: report.nodes)
+        return asked.label(promised: promised, nodes: report.nodes)
+    }
+
+    private func label(promised: String) {
+        promisedDurability = promised
+        let durability = durability(promised: promised)
         record.identify(started: started) { $0.durability = durability }
-        progress.recorder.identify(report.identity, generator: plan.workload?.meeting == nil ? nil : codec.tagText)
+        progress.recorder.identify(
+            report.identity, generator: plan.workload?.teamSize ?? 1 > 1 ? codec.tagText : nil,
+            showsOthers: plan.workload?.meeting == nil)
     }
 
     private func closeWatch() {
@@ -220,7 +249,7 @@ package final class Suite {
         written.add(load)
     }
 
-    private func keyValuePlan(_ route: Route, _ name: String, _ seconds: Double) -> KeyValuePlan {
+    func keyValuePlan(_ route: Route, _ name: String, _ seconds: Double) -> KeyValuePlan {
         KeyValuePlan(
             route: route, target: route.language == .swiftClient ? "the leader, by the Swift client" : name,
             clients: plan.clients, threads: KeyValuePlan.threads(on: report.environment),
@@ -230,7 +259,7 @@ package final class Suite {
 
     /// Plans a load on the leader of the key-value group, or on every endpoint if the leader is unknown.
     func leaderPlan(_ seconds: Double, by wire: WireProtocol? = nil) throws(LoadGenError) -> KeyValuePlan {
-        guard let leader = try target.leaderRoute(wire) else {
+        guard let leader = try target.leaderRoute(wire, expectsFaults: record.expectsFaults) else {
             return keyValuePlan(try target.keyRoute(wire), "all nodes", seconds)
         }
         return keyValuePlan(leader, "the leader", seconds)
@@ -280,9 +309,10 @@ package final class Suite {
             deleteRetentionMilliseconds: plan.recordLogDeleteRetentionMilliseconds)
     }
 
-    /// Kills and starts all nodes of the embedded cluster, so that what is read back comes from their disks.
+    /// Kills and starts all nodes of the embedded cluster, so that what is read back comes from their disks. Other
+    /// generators would still be using them.
     func restartNodes() throws(LoadGenError) {
-        guard let cluster = target.cluster else { return }
+        guard let cluster = target.cluster, team == nil else { return }
         closeWatch()
         progress.say("verify: killing and restarting all \(plan.nodes) nodes, then reading back")
         cluster.killTogether(Array(cluster.nodes.indices))
@@ -295,6 +325,10 @@ package final class Suite {
         let live = begin("verify", "reading back the tracked writes", seconds: 5)
         if let unverifiedRowsNote { progress.say("verify: \(unverifiedRowsNote)") }
         try restartNodes()
-        record.add(try written.readBack(live: live) { keyValuePlan($0, "all nodes", 0) }, note: unverifiedRowsNote)
+        var results: [VerificationResult] = []
+        for suite in [self] + besides {
+            results.append(try suite.written.readBack(live: live) { suite.keyValuePlan($0, "all nodes", 0) })
+        }
+        if let total = RunMerge.verification(results) { record.add(total, note: unverifiedRowsNote) }
     }
 }

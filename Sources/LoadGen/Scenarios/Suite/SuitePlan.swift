@@ -50,6 +50,14 @@ package struct SuitePlan: Hashable, Sendable {
     package var rates: RatePlan?
     /// Set for `run`, `search` and `sweep`.
     package var workload: WorkloadPlan?
+    /// The plans of the loads that run beside the workload.
+    var besides: [SuitePlan] = []
+    /// When such a load begins, and whether it then runs as long as the first one.
+    var start: Moment = .seconds(0)
+    var endsWithFirst: Bool = false
+    var faults: [PlannedFault] = []
+    /// The user's way to do the faults of the leader.
+    var faultCommand: String?
     /// Set for `kubernetes`.
     var kubernetes: KubernetesPlan?
     /// Where the workload's keys are kept between runs.
@@ -137,8 +145,15 @@ package struct SuitePlan: Hashable, Sendable {
     package var connectionsMax: Int {
         let hasFailover = kind == .failover || ([.main, .quick].contains(kind) && injectsFaults)
         let keys = workload.map { $0.workload.mix == nil ? 0 : clients } ?? clients
-        return max(keys, hasFailover ? nodes * failoverConnections : 0)
+        return max(keys, hasFailover ? nodes * failoverConnections : 0) + besides.reduce(0) { $0 + $1.connectionsMax }
     }
+
+    /// This plan, and those of the loads beside its workload.
+    package var loads: [SuitePlan] { [self] + besides }
+    /// The time of the workload, with its warm-up.
+    var loadSeconds: Double { warmupSeconds + writeSeconds }
+    /// Whether all work of the servers during the window is for the workload, and nothing disturbs them.
+    var isOneSteadyLoad: Bool { besides.isEmpty && faults.isEmpty }
 
     /// The `delete.retention.ms` of the record log; nil unless it is compacted. A replica may be a minute late with a
     /// round of cleaning, and false clocks may be two hours apart. A shorter time would let readers miss tombstones.
@@ -154,10 +169,10 @@ package struct SuitePlan: Hashable, Sendable {
     var expectsNoElection: Bool { !isAboutFaults && kind != .partitions }
     /// Whether a second window would measure the same as the first. A comparison has its blocks instead.
     var mayRepeatWindows: Bool {
-        guard !isSample, !isAboutFaults else { return false }
+        guard !isSample, !isAboutFaults, isOneSteadyLoad, kind != .soak else { return false }
         guard let workload else { return true }
         let keepsKeys = workload.mix.insert == 0 && workload.mix.delete == 0 && workload.expirySeconds == 0
-        return keepsKeys && workload.meeting == nil && !workload.isProfiled
+        return keepsKeys && workload.teamSize == 1 && !workload.isProfiled
     }
     /// The basis of the run's time limits for waiting for a quiet machine and for repeating windows. It is 0 for a
     /// smoke test.
@@ -165,6 +180,6 @@ package struct SuitePlan: Hashable, Sendable {
         guard writeSeconds > RepeatBudget.windowSecondsMin else { return 0 }
         return min(expectedSeconds(isEmbedded: false) ?? .infinity, 3 * writeSeconds)
     }
-    /// Whether the run loads the cluster only to test faults.
-    var isAboutFaults: Bool { kind == .failover || kind == .chaos }
+    /// Whether faults come while the cluster is loaded.
+    var isAboutFaults: Bool { kind == .failover || kind == .chaos || !faults.isEmpty }
 }

@@ -60,8 +60,11 @@ package enum Target {
         if let requests = plan.workload?.requests { return try requests.check(on: foreign) }
         guard let foreign, plan.kubernetes == nil else { return }
         guard foreign != .nats else { throw .usage("nats:// takes only the workload append") }
-        guard let workload = plan.workload, workload.generators == 1, workload.meeting == nil else {
-            throw .usage("a system other than Strata takes only run, search and sweep, from one generator")
+        guard let workload = plan.workload else {
+            throw .usage("a system other than Strata takes only run, search and sweep")
+        }
+        guard workload.meeting == nil || workload.meeting?.place != nil else {
+            throw .usage("generators can't meet in another system: give --meet-at a folder or a node of Strata")
         }
         let protocols: [WireProtocol] = foreign == .redis ? [.resp] : foreign == .etcd ? [.etcd, .http] : [.kafka]
         guard workload.workload.isAboutTopics == (foreign == .kafka) else {
@@ -96,12 +99,15 @@ package enum Target {
     }
 
     /// Returns the route to the leader of the keys, to which the other nodes forward; nil if the leader is unknown.
-    /// In a running cluster, the route follows a new leader.
-    func leaderRoute(_ wire: WireProtocol?) throws(LoadGenError) -> Route? {
+    /// In a running cluster, and under faults, the route follows a new leader.
+    func leaderRoute(_ wire: WireProtocol?, expectsFaults: Bool = false) throws(LoadGenError) -> Route? {
         switch self {
         case .embedded(let cluster):
-            let node = cluster.nodes[try cluster.waitForLeader()]
-            return Self.route(wire, [(node.resp, node.http, node.grpc)])
+            let leader = try cluster.waitForLeader()
+            let nodes = expectsFaults ? cluster.nodes : [cluster.nodes[leader]]
+            var route = Self.route(wire, nodes.map { ($0.resp, $0.http, $0.grpc) })
+            if nodes.count > 1 { route.watch = LeaderWatch(nodes.map(\.grpc), leader: leader) }
+            return route
         case .running(let cluster):
             let members = cluster.members.map(Self.addresses).filter { !Self.route(wire, [$0]).endpoints.isEmpty }
             guard let leader = try cluster.leadingMember().map(Self.addresses) else { return nil }

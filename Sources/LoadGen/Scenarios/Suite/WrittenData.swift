@@ -69,7 +69,7 @@ final class WrittenData {
     /// Reads everything back, and adds the checkers' verdicts to the record.
     /// - Parameter reads: makes the plan that reads keys by a route.
     func readBack(live: LiveCounters, reads: (Route) -> KeyValuePlan) throws(LoadGenError) -> VerificationResult {
-        var result = VerificationResult(afterRestart: target.cluster != nil)
+        var result = VerificationResult(afterRestart: target.cluster != nil && record.report.meeting == nil)
         let begun = MonotonicClock.now()
         let keys = keys.filter { !$0.touched.isEmpty }
         var findings: [ReadFindings] = []

@@ -1,98 +1,76 @@
-// `LoadGen run --workers`: the same workload from several processes, for clusters that one generator can't keep busy.
-// Each generator is a separate run with its own keys and topics, and reads back what it wrote. This process merges
-// their results.
+// A run as one of several generators, for servers that one process can't keep busy. Each generator has its own keys and
+// topics, and reads back what it wrote. Each ends with the total of all.
 import Base
-import Foundation
-import Glibc
 import LabCluster
 import LabKit
 import LoadCore
 
 extension Suite {
-    /// Time allowed outside the measured window, for preloading and verification.
-    private static let generatorSecondsMax = 900.0
+    /// What a generator tells the others when it is ready.
+    private struct Greeting: Codable {
+        var id: String = String(UInt64.random(in: .min ... .max), radix: 16)
+        let loads: [String]
+    }
 
-    /// Waits for the other generators, if there are any.
+    /// Joins the other generators, if there are any. With `--workers`, it starts them.
+    func formTeam() throws(LoadGenError) {
+        guard let workload = plan.workload, workload.teamSize > 1 else { return }
+        let meeting = "\(codec.tagText)/\(workload.teamSize)"
+        var point = if let given = workload.meeting { given } else { try GeneratorMeetingPoint(parsing: meeting) }
+        if workload.meeting == nil { workers = try Workers() }
+        point.place = point.place ?? workers?.folder
+        team = try Team(point, on: point.board(endpoints: target.grpcEndpoints), recorder: progress.recorder)
+        if team?.place == 0, point.place == nil { try written.cover { $0.meeting = point.name } }
+        guard let workers else { return }
+        let addresses = target.grpcEndpoints + target.foreignEndpoints.map(\.description)
+        let endpoints = (target.foreign.map { "\($0.rawValue)://" } ?? "") + addresses.joined(separator: ",")
+        let own = ["--endpoints=\(endpoints)", "--no-write", "--debug-ok"] + ClusterAccess.current.arguments
+        for number in 1..<workload.teamSize {
+            try workers.start(
+                plan.command.dropFirst() + [
+                    "--seed=\(plan.seed &+ UInt64(number))", "--progress=none", "--meet=\(meeting)",
+                    "--meet-at=\(workers.folder)", "--worker=\(own.map(\.shellWord).joined(separator: " "))",
+                ])
+        }
+    }
+
+    /// Returns the values of all generators; only this one's if it is alone.
+    func gather<Value: Codable>(_ own: Value, isLast: Bool = false) throws(LoadGenError) -> [Value] {
+        try team?.gather(own, isLast: isLast) { () throws(LoadGenError) in try workers?.check() } ?? [own]
+    }
+
+    /// Waits until all generators are ready. Those with different loads only begin together.
     func meetOthers() throws(LoadGenError) {
-        guard let point = plan.workload?.meeting else { return }
-        progress.say("waiting for the other generators (\(point.name))")
-        let meeting = try point.meet(target.grpcEndpoints) { () throws(LoadGenError) in
-            try written.cover { $0.meeting = point.name }
-        }
-        record.attach(meeting, as: \.meeting)
+        guard let team else { return }
+        let name = plan.workload?.meeting?.name ?? codec.tagText
+        progress.say("generator \(team.place) of \(team.count): waiting for the other generators (\(name))")
+        let loads = [plan.kind.rawValue] + plan.loads.compactMap(\.workload?.name)
+        let all = try gather(Greeting(loads: loads))
+        let met = WallTime.now().milliseconds
+        record.attach(
+            GeneratorMeeting(id: all[0].id, name: name, generators: team.count, metMilliseconds: met), as: \.meeting)
+        guard all.contains(where: { $0.loads != loads }) else { return }
+        progress.say("the generators have different loads, so each judges and reports only its own")
+        _ = try gather(loads, isLast: true)
+        try self.team.take()?.leave()
     }
 
-    /// Starts the generators and adds what they measured to the report.
-    func measure(_ workload: WorkloadPlan, by generators: Int) throws(LoadGenError) {
-        let folder = "\(FileManager.default.currentDirectoryPath)/.bench-data/generators-\(getpid())"
-        let claim = try DataClaim(folder)
-        defer {
-            try? FileManager.default.removeItem(atPath: folder)
-            claim.release()
-        }
-        let executable: String
-        do {
-            try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
-            executable = try PackageCheckout.runningExecutable()
-        } catch {
-            throw .failed("can't start generators in \(folder): \(error)")
-        }
-        progress.begin(
-            workload.workload.row, "\(generators) generators", seconds: plan.warmupSeconds + plan.writeSeconds + 10,
-            live: nil)
-        record.beginWindow(warmupSeconds: plan.warmupSeconds)
-        let results = (0..<generators).map { "\(folder)/\($0)" }
+    /// Replaces this generator's results with the total of all.
+    func leaveTeam() {
+        var isOver = false
+        defer { workers?.finish(isOver: isOver) }
+        guard let team else { return }
         do throws(LoadGenError) {
-            _ = try ChildRun.together(
-                executable,
-                results.enumerated().map { number, results in
-                    (arguments(workload, number, of: generators, results: results), results + ".log")
-                },
-                secondsMax: Self.generatorSecondsMax + plan.warmupSeconds + plan.writeSeconds,
-                accepting: [ExitStatus.success.rawValue, ExitStatus.dataLost.rawValue])
-        } catch .failed(let words) {
-            // Take the reason from the report: the output's last line is only a table row or a file name.
-            let failures = results.compactMap { results in
-                (try? Self.part(in: results)).flatMap { $0.state == .failed ? $0.failure : nil }
-            }
-            throw .failed("a generator failed: \(failures.first ?? words)")
+            let parts = try gather(report, isLast: true)
+            isOver = parts.count == team.count
+            try record.merge(parts, ofWorkers: workers != nil)
+        } catch {
+            if report.state == .complete { record.fail(error) }
         }
-        try record.merge(results.map(Self.part))
-        record.checkThresholds(workload.thresholds, of: report.scenarios)
-    }
-
-    /// Reads a generator's report.
-    private static func part(in results: String) throws(LoadGenError) -> RunReport {
-        guard let run = try? StoredRun.only(in: results) else { throw .failed("a generator ended without a result") }
-        return try StoredRun.read(run)
-    }
-
-    /// Returns the run's time series. With several generators, their merged scenarios replace this process's own.
-    func course(_ own: RunSeries) -> RunSeries {
-        guard let merged = report.series else { return own }
-        let later = Double(merged.startedMilliseconds - own.startedMilliseconds) / 1000
-        var course = own
-        course.scenarios = merged.scenarios.map { scenario in
-            var moved = ScenarioSeries(
-                scenario: scenario.scenario, loop: scenario.loop, stepSeconds: scenario.stepSeconds)
-            for var point in scenario.points {
-                point.fromSeconds += later
-                moved.append(point)
-            }
-            return moved
+        do throws(LoadGenError) {
+            try team.leave()
+        } catch {
+            progress.say("the entries of the generators' meeting can't be removed now: \(error)")
         }
-        return course
-    }
-
-    private func arguments(
-        _ workload: WorkloadPlan, _ number: Int, of generators: Int, results: String
-    ) -> [String] {
-        var line = ["run", workload.workload.rawValue] + WorkloadOptions.shared(in: plan.command)
-        line += ["--endpoints", target.grpcEndpoints.joined(separator: ","), "--results", results]
-        line += ["--seed", "\(plan.seed &+ UInt64(number))", "--meet", "\(codec.tagText)/\(generators)"]
-        line += ClusterAccess.current.arguments
-        let share = workload.rateProfile?.scaled(by: 1 / Double(generators)).argument
-        if let rate = workload.rate { line += ["--rate", share ?? "\(rate / Double(generators))"] }
-        return RunEnvironment.isDebugBuild ? line + ["--debug-ok"] : line
     }
 }

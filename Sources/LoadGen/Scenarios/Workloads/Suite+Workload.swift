@@ -7,25 +7,26 @@ import LoadCore
 import Synchronization
 
 /// A workload whose keys are written, or whose topics exist. Each trial goes on with the same ones.
-enum PreparedLoad {
+enum PreparedLoad: Sendable {
     case keys(KeyValuePlan, [MixedClients], title: String)
     case topics(TopicLoad)
 
     /// - Parameter rate: nil for a closed loop; the mean of a `profile`.
     mutating func run(
-        rate: Double?, profile: RateProfile? = nil, seconds: Double, onInterruption: InterruptionRule = .fail,
+        rate: Double?, profile: RateProfile?, seconds: Double, control: LoopControl, onInterruption: InterruptionRule,
         live: LiveCounters
     ) throws(LoadGenError) -> LoopResult {
         switch self {
         case .keys(var plan, var clients, let title):
             (plan.rate, plan.windowSeconds, plan.seed) = (rate, seconds, plan.seed &+ 1)
-            (plan.profile, plan.onInterruption) = (profile, onInterruption)
+            (plan.profile, plan.control, plan.onInterruption) = (profile, control, onInterruption)
             defer { self = .keys(plan, clients, title: title) }
             return try plan.run(&clients, live: live)
         case .topics(var load):
             defer { self = .topics(load) }
             return try load.run(
-                rate: rate, profile: profile, seconds: seconds, onInterruption: onInterruption, live: live)
+                rate: rate, profile: profile, seconds: seconds, control: control, onInterruption: onInterruption,
+                live: live)
         }
     }
 
@@ -65,33 +66,37 @@ extension Suite {
     /// Extra keys per thread, because random arrivals may exceed the average.
     private static let spareKeys = (share: 0.1, count: 1000.0)
 
-    /// Measures the workload of a plan.
-    func measure(_ workload: WorkloadPlan) throws(LoadGenError) {
-        if workload.generators > 1 { return try measure(workload, by: workload.generators) }
+    /// Measures the workload of a plan, and the loads beside it.
+    func measure(
+        _ workload: WorkloadPlan, watch: (_ seconds: Double) throws(LoadGenError) -> Void = { _ in }
+    ) throws(LoadGenError) {
+        try formTeam()
         if let trace = workload.replay { return try replay(trace, of: workload) }
         if workload.workload.reads { return try readTopic(workload) }
         if let transactions = workload.transactions { return try transact(transactions, of: workload) }
-        var load = try prepare(workload, seconds: plan.warmupSeconds + plan.writeSeconds)
+        var loads = try prepareLoads(first: workload, seconds: plan.loadSeconds)
         let eviction = try evictPages(for: workload)
         defer { eviction?.stop() }
         try meetOthers()
         let note = workload.rateProfile?.text ?? workload.rate.map { "\(NumberText.rate($0))/s" } ?? "closed loop"
         try measureUndisturbed { () throws(LoadGenError) in
             let live = begin(workload, note, loop: workload.rate == nil ? .closed : .open)
-            let result = try load.run(
-                rate: workload.rate, profile: workload.rateProfile, seconds: plan.writeSeconds,
-                onInterruption: .endWindow, live: live)
-            var rows = load.rows(result, named: workload.workload.row, of: workload, rate: workload.rate)
-            if let profile = workload.rateProfile {
-                rows[0].course = result.all.course?.course(of: profile.phases)
-                rows[0].title += "; \(profile.text)"
-            }
-            let mix = workload.workload.mix == nil ? nil : workload.mix
-            meter.add(rows[0], result, writeSeconds: workload.readers == 0 ? result.writeSeconds(of: mix) : nil)
-            record.add(rows: rows.dropFirst())
-            if !Interruption.isRequested { record.checkThresholds(workload.thresholds, of: rows) }
+            let failure = try offer(
+                &loads, rate: loads[0].workload.rate, seconds: plan.writeSeconds, live: live, watch: watch)
+            for load in loads { add(load) }
+            if let failure { throw failure }
         }
-        finish(load, of: workload)
+        for load in loads { load.suite.finish(load.data, of: load.workload) }
+    }
+
+    /// Adds the rows of a load's last run.
+    func add(_ load: ReadyLoad) {
+        guard let result = load.result else { return }
+        let (workload, rows) = (load.workload, rows(of: load, named: load.workload.name))
+        let mix = workload.workload.mix == nil ? nil : workload.mix
+        record.turn(to: workload, named: workload.name)
+        meter.add(rows[0], result, writeSeconds: workload.readers == 0 ? result.writeSeconds(of: mix) : nil)
+        record.add(rows: rows.dropFirst())
     }
 
     func begin(_ workload: WorkloadPlan, _ note: String, loop: ScenarioResult.Loop = .closed) -> LiveCounters {
@@ -100,7 +105,11 @@ extension Suite {
             meter.profile(
                 afterSeconds: workload.workload.reads ? 0 : plan.warmupSeconds, windowSeconds: plan.writeSeconds)
         }
-        let live = begin(workload.workload.row, note, seconds: plan.warmupSeconds + plan.writeSeconds, loop: loop)
+        let live = begin(workload.name, note, seconds: plan.loadSeconds, loop: loop)
+        guard plan.isOneSteadyLoad else {
+            record.beginWindow()
+            return live
+        }
         meter.begin(live, writing: workload.writtenKind, warmupSeconds: plan.warmupSeconds)
         return live
     }
@@ -108,7 +117,7 @@ extension Suite {
     /// - Parameter seconds: how long the load will run.
     func prepare(_ workload: WorkloadPlan, seconds: Double) throws(LoadGenError) -> PreparedLoad {
         guard workload.workload.mix != nil else { return .topics(try createTopics(workload)) }
-        var keys = try leaderPlan(plan.writeSeconds, by: workload.wireProtocol)
+        var keys = try keyPlan(of: workload)
         if target.foreignEndpoints.count > 1 { try keys.requireOneStore(codec) }
         keys.route.connections = workload.connections
         var clients = try clients(of: workload, keys, seconds: seconds)
@@ -156,7 +165,7 @@ extension Suite {
                         ? "the keys for inserts were used up and old ones overwritten; use a shorter --duration"
                         : "every insert wrote a new key")
             }
-            record.checkValues(workload.workload.row, clients.map(\.findings))
+            record.checkValues(workload.name, clients.map(\.findings))
         }
     }
 
@@ -216,12 +225,26 @@ extension Suite {
             secondsMax: isBacklog ? Self.preparationSecondsMax : plan.writeSeconds, consumers: workload.connections)
         let live = begin(workload, "what was written, from its beginning")
         var result = try Blocking.run { try await ReadScenario.run(reads, live: live) }
-        result.scenario = workload.workload.row
+        (result.scenario, result.load) = (workload.name, workload.name)
+        record.turn(to: workload, named: workload.name)
         meter.add(result)
-        record.checkThresholds(workload.thresholds, of: [result])
     }
 
     // MARK: keys
+
+    /// Plans a load on the nodes of `--send-to`.
+    private func keyPlan(of workload: WorkloadPlan) throws(LoadGenError) -> KeyValuePlan {
+        let leader = try leaderPlan(plan.writeSeconds, by: workload.wireProtocol)
+        guard workload.receivers != .leader else { return leader }
+        var all = try target.keyRoute(workload.wireProtocol)
+        guard workload.receivers == .followers else { return keyValuePlan(all, "all nodes", plan.writeSeconds) }
+        let leading = leader.route.firstEndpoints.map { leader.route.endpoints[$0] }
+        all.endpoints.removeAll(where: leading.contains)
+        guard !all.endpoints.isEmpty else {
+            throw .cluster("LoadGen knows no follower here; give only followers as --endpoints, or leave --send-to out")
+        }
+        return keyValuePlan(all, "the followers", plan.writeSeconds)
+    }
 
     private func title(of workload: WorkloadPlan, _ target: KeyValuePlan) -> String {
         let parts = workload.distribution == .uniform ? "" : " in each thread's part"

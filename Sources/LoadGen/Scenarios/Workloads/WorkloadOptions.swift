@@ -59,6 +59,9 @@ package struct WorkloadOptions: ParsableArguments {
         help: "For keys by resp: each write lets its key expire after this time.", transform: TypedOption.wholeSeconds)
     var ttl: Int?
 
+    @Option(help: "For keys: the nodes that get the requests (default: leader).")
+    var sendTo: WorkloadPlan.Receivers?
+
     @Option(help: "For scans: each asks for 1 to this many keys (default: 100).", transform: TypedOption.count)
     var scanLength: Int?
 
@@ -135,15 +138,23 @@ package struct WorkloadOptions: ParsableArguments {
 
     @OptionGroup var replay: ReplayOptions
 
+    @OptionGroup var scenario: ScenarioOptions
+
     @Option(help: "Processes that load the cluster together, each with --clients clients; --rate is their total.")
     var workers = 1
 
     @Option(
         help: """
             For generators on several machines: a name for this run and the number of generators, such as monday/4. \
-            They begin together; \(ProgramName.loadGen) merge combines their results.
+            They begin together, each offers --rate, and all judge and report their total.
             """)
     var meet: String?
+
+    @Option(help: "For --meet: a shared folder, or a node of Strata (default: the cluster under load).")
+    var meetAt: String?
+
+    @Flag(help: "End the run as soon as a threshold can't be met any more.")
+    var stopEarly: Bool = false
 
     @Flag(help: "Sample the servers with Linux's perf during the window, for a flame graph in the report.")
     var profile: Bool = false
@@ -157,13 +168,6 @@ package struct WorkloadOptions: ParsableArguments {
 
     package init() {}
 
-    /// Options that are passed unchanged to each generator.
-    private static let sharedNames: Set<String> = [
-        "warmup", "mix", "distribution", "keys", "record-size", "acks", "readers", "duration", "clients", "value-size",
-        "partitions", "batch", "protocol", "connections", "ttl", "scan-length", "topics", "record-keys", "compression",
-        "replicas", "topic-setting", "tombstones", "key-size", "compressibility", "payload-file",
-    ]
-
     /// Parses `5` or `5%`.
     private static func percent(_ text: String) throws -> Int {
         let number = TypedValue.trimmed(text)
@@ -171,19 +175,6 @@ package struct WorkloadOptions: ParsableArguments {
             throw InputError("\(TypedValue.quoted(text)) is not a whole percentage; write for example 5")
         }
         return percent
-    }
-
-    /// The options of a command line that each of several generators gets.
-    package static func shared(in line: [String]) -> [String] {
-        var words: [String] = []
-        for (index, word) in line.enumerated() where word.hasPrefix("--") {
-            let name = word.dropFirst(2).prefix { $0 != "=" }
-            if word == "--quick" { words.append(word) }
-            guard sharedNames.contains(String(name)) else { continue }
-            words.append(word)
-            if !word.contains("="), index + 1 < line.count { words.append(line[index + 1]) }
-        }
-        return words
     }
 
     /// Gives `suite` this workload.
@@ -197,6 +188,7 @@ package struct WorkloadOptions: ParsableArguments {
         suite.warmupSeconds = warmup ?? suite.warmupSeconds
         var plan = WorkloadPlan(workload: workload, wireProtocol: wireProtocol)
         (plan.isDryRun, plan.isProfiled, plan.hasDataSet) = (dryRun, profile, dataSet != nil)
+        plan.stopsEarly = stopEarly
         try describeRate(&plan, &suite, options, variesRate: variesRate)
         if workload.needsRate { plan.rate = plan.rate ?? WorkloadPlan.rateUsual }
         plan.payload = try content.payload()
@@ -229,6 +221,7 @@ package struct WorkloadOptions: ParsableArguments {
             suite.serverArguments += ["--history", "on"]
         }
         suite.workload = plan
+        try scenario.describe(&suite, options)
         if let dataSet { suite.dataSet = try suite.dataSet(in: dataSet, for: plan, options) }
     }
 
@@ -280,7 +273,7 @@ package struct WorkloadOptions: ParsableArguments {
         plan.keys = keys ?? (options.quick && plan.mix.needsKeys ? plan.keys / 10 : plan.keys)
         (plan.connections, plan.expirySeconds, plan.scanLength) = (connections, ttl ?? 0, scanLength ?? plan.scanLength)
         try OptionValue.check("keys", Int(plan.keys), max(suite.clients, 2)...Int(WorkloadPlan.keysMax))
-        plan.keyBytes = keySize ?? plan.keyBytes
+        (plan.keyBytes, plan.receivers) = (keySize ?? plan.keyBytes, sendTo ?? .leader)
         try OptionValue.check("key-size", plan.keyBytes, KeyValueCodec.keySizes)
         try OptionValue.check("connections", connections ?? 1, 1...suite.clients)
         try OptionValue.check("ttl", ttl ?? 1, 1...WorkloadPlan.expirySecondsMax)
@@ -395,7 +388,9 @@ package struct WorkloadOptions: ParsableArguments {
     private func describeGenerators(_ plan: inout WorkloadPlan, _ options: LabOptions) throws(LoadGenError) {
         plan.generators = workers
         if let meet { plan.meeting = try GeneratorMeetingPoint(parsing: meet) }
-        guard meet == nil || (options.endpoints != nil && workers == 1) else {
+        plan.meeting?.place = meetAt
+        guard meet != nil || meetAt == nil else { throw .usage("--meet-at needs --meet") }
+        guard meet == nil || options.worker != nil || (options.endpoints != nil && workers == 1) else {
             throw .usage("--meet is for generators that load one running cluster: give --endpoints, and no --workers")
         }
         try OptionValue.check("workers", workers, 1...WorkloadPlan.generatorsMax)
@@ -427,12 +422,15 @@ package struct WorkloadOptions: ParsableArguments {
     private func uses(_ options: LabOptions, variesRate: Bool) -> [(name: String, isGiven: Bool, isOfUse: Bool)] {
         let (hasKeys, hasTopics) = (workload.mix != nil, workload.isAboutTopics)
         let (hasServers, isSingle) = (workload != .skiplist, workload.isSingleRequests)
-        let isShared = hasServers && !variesRate && !isSingle
+        let isShared = hasServers && !isSingle
         let uses: [(name: String, isGiven: Bool, isOfUse: Bool)] = [
             ("mix", mix != nil, hasKeys), ("distribution", distribution != nil, hasKeys),
             ("keys", keys != nil, hasKeys || workload == .command), ("key-size", keySize != nil, hasKeys),
             ("connections", connections != nil, hasKeys || workload == .backlog || isSingle),
-            ("ttl", ttl != nil, hasKeys),
+            ("ttl", ttl != nil, hasKeys), ("send-to", sendTo != nil, hasKeys && workload != .replay),
+            ("load", !scenario.loads.isEmpty, workload.takesRate), ("at", !scenario.faults.isEmpty, workload.takesRate),
+            ("fault-command", scenario.faultCommand != nil, workload.takesRate),
+            ("allow-faults", options.allowFaults, workload.takesRate),
             ("scan-length", scanLength != nil, hasKeys), ("topics", topics != nil, hasTopics),
             ("record-size", recordSize != nil, hasTopics || workload == .append),
             ("record-keys", recordKeys != nil, hasTopics),
@@ -451,7 +449,8 @@ package struct WorkloadOptions: ParsableArguments {
             ("protocol", wireProtocol != nil, hasServers && !isSingle),
             ("endpoints", options.endpoints != nil, hasServers),
             ("threshold", !threshold.isEmpty, hasServers), ("workers", workers != 1, isShared),
-            ("meet", meet != nil, isShared),
+            ("meet", meet != nil, isShared), ("meet-at", meetAt != nil, isShared && workload != .replay),
+            ("stop-early", stopEarly, workload.takesRate && !variesRate),
             ("data-set", dataSet != nil, hasKeys && !variesRate),
             ("profile", profile, hasServers && !variesRate && workers == 1),
             ("batch", batch != nil, hasTopics), ("value-size", options.valueSize != nil, hasKeys),

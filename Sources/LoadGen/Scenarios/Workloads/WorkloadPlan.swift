@@ -1,4 +1,5 @@
 // One workload with all its options resolved. `run`, `search` and `sweep` differ only in the rates that they offer.
+import ArgumentParser
 package import LabCluster
 import LabKit
 package import LoadCore
@@ -18,7 +19,14 @@ package struct WorkloadPlan: Hashable, Sendable {
         case warm, cold
     }
 
+    /// The nodes that get the requests of a load on keys.
+    enum Receivers: String, CaseIterable, ExpressibleByArgument, Sendable {
+        case leader, followers, all
+    }
+
     package var workload: Workload
+    /// The name that a scenario gives this load.
+    var givenName: String?
     /// Nil for the target's usual one.
     package var wireProtocol: WireProtocol?
     /// Operations due per second; nil for a closed loop.
@@ -28,8 +36,10 @@ package struct WorkloadPlan: Hashable, Sendable {
     /// Set for `replay`.
     var replay: ReplayPlan?
     var thresholds: [Threshold] = []
+    /// Whether the run ends as soon as a threshold of any load can't be met any more.
+    var stopsEarly: Bool = false
     var giveUpSeconds: Double = LoopPlan.giveUpSecondsUsual
-    /// Processes that load the cluster together.
+    /// The processes of `--workers`, which share the rate.
     var generators = 1
     /// Where this generator meets the others.
     package var meeting: GeneratorMeetingPoint?
@@ -43,6 +53,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     var distribution = KeyDistribution.uniform
     /// The number of initial keys.
     package var keys = KeyValueScenario.keys
+    var receivers: Receivers = .leader
     var hasDataSet: Bool = false
     var keyBytes: Int = KeyValueCodec.keySizes.lowerBound
     /// Nil for the protocol's default.
@@ -78,7 +89,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     /// The most partitions of all topics together. A cluster of Strata holds no more.
     package static let partitionsMax: Int = 10_000
     /// The longest `--duration`. A longer time in another tool's workload file is cut to this, with a note.
-    package static let windowSecondsMax: Int = 3600
+    package static let windowSecondsMax: Int = 30 * 86_400
     /// The longest `--warmup`. A longer time in another tool's workload file is cut to this, with a note.
     package static let warmupSecondsMax: Int = 600
     /// The most readers of one partition.
@@ -95,6 +106,21 @@ package struct WorkloadPlan: Hashable, Sendable {
     static let tombstonePercentUsual: Int = 5
     /// Records a second for workloads that need a rate.
     static let rateUsual = 10_000.0
+
+    /// The name of the load's first row.
+    var name: String { givenName ?? workload.row }
+
+    mutating func give(name: String?) { givenName = name }
+
+    /// All generators of the run.
+    var teamSize: Int { meeting?.generators ?? generators }
+
+    /// This load as one of `count` generators offers it.
+    func share(of count: Int) -> WorkloadPlan {
+        var own = self
+        (own.rate, own.rateProfile) = (rate.map { $0 / Double(count) }, rateProfile?.scaled(by: 1 / Double(count)))
+        return own
+    }
 
     /// Whether the initial keys are written before the measured step.
     var isPreloaded: Bool { replay.map { $0.preloadedKeys > 0 } ?? (mix.needsKeys || hasDataSet) }
@@ -164,8 +190,8 @@ package struct WorkloadPlan: Hashable, Sendable {
         return min(bytes, retained) * Double(replicas ?? min(suite.nodes, 3))
     }
 
-    /// Returns the output of `--dry-run`: a workload file with every value.
-    package func text(in suite: SuitePlan) -> String {
+    /// Returns a workload file with every value.
+    func text(in suite: SuitePlan) -> String {
         var values: [(String, String?)] = [("workload", workload.row), ("protocol", wireProtocol?.rawValue)]
         func size(_ range: ClosedRange<Int>) -> String {
             range.count == 1 ? "\(range.lowerBound)" : "\(range.lowerBound)..\(range.upperBound)"
@@ -196,6 +222,7 @@ package struct WorkloadPlan: Hashable, Sendable {
                 ("value-size", size(suite.valueSizes)), ("ttl", expirySeconds > 0 ? "\(expirySeconds)s" : nil),
                 ("scan-length", mix.scan > 0 ? "\(scanLength)" : nil), ("clients", "\(suite.clients)"),
                 ("connections", connections.map(String.init)),
+                ("send-to", receivers == .leader ? nil : receivers.rawValue),
             ]
         } else if workload.isAboutTopics {
             let pairs = settings.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)".debugDescription }

@@ -35,6 +35,7 @@ package struct RunFigures {
 
     /// The one figure that shows the run's answer; nil if nothing was measured.
     var answer: RunFigure? {
+        if report.suite == "soak", let processes { return processes }
         if let figure = report.isSuite ? rates : curve ?? gap ?? trials ?? loads { return figure }
         if timeline.faults.isEmpty, let figure = courses.first { return figure }
         guard let main = RunAnswer(report).main else { return rates ?? scenarios().last ?? processes }
