@@ -104,7 +104,11 @@ struct RemoteWrite: MetricsReceiver {
     }
 
     func lastRequest(_ metrics: LiveMetrics, results: String, at time: WallTime) throws -> HTTPClient.Request? {
-        try request(metrics.samples.map { ($0, Self.staleMarker) }, at: time)
+        let final = metrics.samples(of: results)
+        let ended = metrics.samples.filter { live in
+            !final.contains { $0.name == live.name && $0.labels == live.labels }
+        }
+        return try request(ended.map { ($0, Self.staleMarker) } + final.map { ($0, $0.value) }, at: time)
     }
 
     private func request(
