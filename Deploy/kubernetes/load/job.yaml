@@ -1,5 +1,5 @@
-# Four load generators that begin together, each with keys of its own: one alone may be slower than the nodes. Each pod
-# prints its results as JSON, and `LoadGen report merge` combines them into one run.
+# Four load generators that act as one, each with keys of its own: one alone may be slower than the nodes. Each pod
+# prints their total as JSON, and all stop as soon as the total has lost a threshold.
 apiVersion: batch/v1
 kind: Job
 metadata:
@@ -35,6 +35,8 @@ spec:
             - --seed=$(JOB_COMPLETION_INDEX)
             - --meet=$(JOB)/4
             - --duration=30
+            - --threshold=errors<1%
+            - --stop-early
             - --json
             - --no-write
           # For secured nodes, this config map and the Secret below hold the credentials.
