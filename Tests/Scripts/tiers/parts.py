@@ -37,6 +37,7 @@ def parts(programs: str) -> dict[str, list[Job]]:
         "memory": [check("memory", programs, "", lane=Lane.ALONE)],
         # It compares the times of arrivals with their plan.
         "traffic": [Job("check-traffic", Lane.ALONE, f"Tests/Scripts/check-traffic {folder}/LoadGen", minutes_max=60)],
+        "lab": checks("lab"),
         "kafka": checks("kafka"),
         # It compares rates and the times of writes with bounds.
         "resizing": [check("resizing", programs, "--benchmark", lane=Lane.ALONE)],

@@ -47,7 +47,7 @@ def all_tier() -> list[Job]:
         # The simulations run below, with their asserts.
         *first(programs, tests, rf"{FIRST_TIER}(?!({'|'.join(CHECKED_TARGETS)})\.)"),
         check("security", BUILD, "", programs),
-        *(check(name, BUILD, "--short", programs) for name in ("kafka", "redis", "etcd", "leaks", "full-disk")),
+        *(check(name, BUILD, "--short", programs) for name in ("kafka", "redis", "etcd", "leaks", "full-disk", "lab")),
         *(check(name, BUILD, "", programs, places=1) for name in ("console", "http")),
         # Each query of Grafana's dashboards and each rule of Prometheus returns data from a cluster under load.
         Job("check-dashboards", Lane.WAIT, f"Tests/Scripts/check-dashboards --server {BUILD}/Server", [programs]),
