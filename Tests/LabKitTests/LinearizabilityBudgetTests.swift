@@ -83,14 +83,6 @@ private func writtenAndRead(_ values: UInt64, key: String) -> [KeyOperation] {
         #expect(key(checker.check(lost)) == nil, "a write without an answer may be what was read")
         let refused = writes + [operation(.read(50), 50, 51), operation(.write(50), 0, 9, outcome: .notApplied)]
         #expect(key(checker.check(refused)) == "a", "a write that was refused is no writer")
-        let swap = operation(.compareAndSet(from: 50, to: 51, succeeded: true), 50, 51)
-        #expect(key(checker.check(writes + [swap])) == "a", "nobody wrote what it found")
-        let failed = operation(.compareAndSet(from: 1, to: 50, succeeded: false), 0, 20)
-        #expect(key(checker.check(writes + [failed, operation(.read(50), 50, 51)])) == "a", "it did not write")
-        let chunks = [
-            operation(.append(1, answer: .count(1)), 0, 1), operation(.readChunks([1, 7]), 2, 3),
-        ]
-        #expect(key(checker.check(chunks)) == "a", "nobody appended 7")
     }
 
     @Test func whatWasNotAppliedNeverTakesEffect() {

@@ -1,4 +1,4 @@
-// Tests the model of deletes, counters and appends with hand-written anomalies, with histories that are correct by
+// Tests the model of deletes and counters with hand-written anomalies, with histories that are correct by
 // construction, and with corrupted copies of those. Small histories are compared with a brute-force checker.
 
 import Base
@@ -37,28 +37,20 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
     var states: [String: KeyState] = [:]
     var history: [KeyOperation] = []
     for number in 1...count {
-        // Pick one of three keys: a register, a counter or a list.
-        let kind = random.below(3)
-        let key = ["register", "counter", "list"][kind]
+        // Pick one of two keys: a register or a counter.
+        let kind = random.below(2)
+        let key = ["register", "counter"][kind]
         let state = states[key] ?? .absent
         let value = UInt64(number)
         var action: KeyOperation.Action
         switch (kind, random.below(4)) {
-        case (_, 0): action = .delete(existed: state != .absent)
+        case (_, 0): action = .write(0)
         case (0, 1): action = .write(value)
-        case (0, 2):
-            let isRight = random.below(2) == 0
-            let from = isRight ? state.chunks.first ?? 0 : 999_999
-            action = .compareAndSet(from: from, to: value, succeeded: isRight)
-        case (0, _): action = .read(state.chunks.first ?? 0)
-        case (1, 3): action = .readNumber(state == .absent ? nil : state.counter)
-        case (1, _):
+        case (0, _): action = .read(UInt64(state.counter))
+        case (_, 3): action = .readNumber(state == .absent ? nil : state.counter)
+        default:
             let amount = Int64(random.below(7)) - 3
-            action = .increment(by: amount, result: (state.counter ?? 0) + amount)
-        case (_, 3): action = .readChunks(state.chunks)
-        case (_, let choice):
-            let chunks = state.chunks + [value]
-            action = .append(value, answer: choice == 1 ? .count(chunks.count) : .whole(chunks))
+            action = .increment(by: amount, result: state.counter + amount)
         }
         let moment = value * 10
         let start = moment - min(moment, UInt64(random.below(stretch)))
@@ -79,19 +71,11 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
         return false
     }
 
-    /// Two deletes of one key at once: exactly one of them answers that there was something.
-    @Test func onlyOneOfTwoDeletesFindsTheKey() {
+    @Test func aWriteOfZeroRemovesTheKey() {
         let write = operation(.write(1), 0, 1)
-        func deletes(_ one: Bool, _ two: Bool) -> [KeyOperation] {
-            [write, operation(.delete(existed: one), 2, 9), operation(.delete(existed: two), 2, 9)]
-        }
-        #expect(checker.check(deletes(true, false)) == .linearizable)
-        #expect(checker.check(deletes(false, true)) == .linearizable)
-        #expect(isViolated(deletes(true, true)))
-        #expect(isViolated(deletes(false, false)))
-        let again = deletes(true, true) + [operation(.write(2), 3, 8)]
-        #expect(checker.check(again) == .linearizable, "a write between them")
-        let lost = [write, operation(.delete(existed: false), 2, nil), operation(.delete(existed: false), 4, 5)]
+        #expect(checker.check([write, operation(.write(0), 2, 3), operation(.readNumber(nil), 4, 5)]) == .linearizable)
+        #expect(isViolated([write, operation(.write(0), 2, 3), operation(.read(1), 4, 5)]))
+        let lost = [write, operation(.write(0), 2, nil), operation(.read(0), 4, 5)]
         #expect(checker.check(lost) == .linearizable, "the one without an answer may have removed it")
         #expect(isViolated(lost + [operation(.read(1), 6, 7)]))
     }
@@ -108,27 +92,9 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
         #expect(checker.check([operation(.write(41), 0, 1), increment(42, 2, 3)]) == .linearizable)
         let zero = [increment(1, 0, 1), operation(.increment(by: -1, result: 0), 2, 3)]
         #expect(checker.check(zero + [operation(.readNumber(0), 4, 5)]) == .linearizable)
-        #expect(checker.check(zero + [operation(.delete(existed: true), 4, 5)]) == .linearizable, "0 is a value")
         #expect(isViolated(zero + [operation(.readNumber(nil), 4, 5)]))
         let large = [operation(.increment(by: .max, result: .max), 0, 1), increment(.min, 2, 3)]
         #expect(isViolated(large), "a counter does not wrap")
-    }
-
-    @Test func appendsAnswerWhatIsThere() {
-        func append(_ chunk: UInt64, _ answer: KeyOperation.AppendAnswer, _ start: UInt64, _ end: UInt64?)
-            -> KeyOperation
-        {
-            operation(.append(chunk, answer: answer), start, end)
-        }
-        #expect(checker.check([append(1, .count(2), 0, 9), append(2, .count(1), 0, 9)]) == .linearizable)
-        #expect(isViolated([append(1, .count(1), 0, 9), append(2, .count(1), 0, 9)]), "a lost append")
-        #expect(checker.check([append(1, .whole([2, 1]), 0, 9), append(2, .whole([2]), 0, 9)]) == .linearizable)
-        #expect(isViolated([append(1, .whole([2, 1]), 0, 9), append(2, .whole([1, 2]), 0, 9)]))
-        let twice = [append(1, .count(1), 0, nil), operation(.readChunks([1, 1]), 5, 6)]
-        #expect(isViolated(twice), "applied twice")
-        let behind = [operation(.write(7), 0, 1), append(8, .count(2), 2, 3)]
-        #expect(checker.check(behind + [operation(.readChunks([7, 8]), 4, 5)]) == .linearizable)
-        #expect(checker.check([append(8, .count(1), 0, 1), operation(.read(8), 2, 3)]) == .linearizable)
     }
 
     @Test(arguments: 0..<40 as Range<UInt64>)
@@ -167,18 +133,9 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
     private static func answered(_ call: KeyOperation, from state: KeyState) -> KeyOperation {
         var call = call
         switch call.action {
-        case .read: call.action = .read(state.chunks.first ?? 0)
+        case .read: call.action = .read(UInt64(state.counter))
         case .readNumber: call.action = .readNumber(state == .absent ? nil : state.counter)
-        case .readChunks: call.action = .readChunks(state.chunks)
-        case .delete: call.action = .delete(existed: state != .absent)
-        case .compareAndSet(let from, let to, _):
-            call.action = .compareAndSet(from: from, to: to, succeeded: state == KeyState(value: from))
-        case .increment(let amount, _):
-            call.action = .increment(by: amount, result: (state.counter ?? 0) + amount)
-        case .append(let chunk, .count):
-            call.action = .append(chunk, answer: .count(state.chunks.count + 1))
-        case .append(let chunk, .whole):
-            call.action = .append(chunk, answer: .whole(state.chunks + [chunk]))
+        case .increment(let amount, _): call.action = .increment(by: amount, result: state.counter + amount)
         case .write: break
         }
         return call
@@ -188,13 +145,7 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
         switch action {
         case .read(let value): .read(value + 1)
         case .readNumber(let value): .readNumber(value.map { $0 + 1 } ?? 0)
-        case .readChunks(let chunks): .readChunks(chunks.isEmpty ? [1] : Array(chunks.dropLast()))
-        case .delete(let existed): .delete(existed: !existed)
-        case .compareAndSet(let from, let to, let succeeded):
-            .compareAndSet(from: from, to: to, succeeded: !succeeded)
         case .increment(let amount, let result): .increment(by: amount, result: result + 1)
-        case .append(let chunk, .count(let count)): .append(chunk, answer: .count(count + 1))
-        case .append(let chunk, .whole(let whole)): .append(chunk, answer: .whole(whole + [chunk]))
         case .write: nil
         }
     }
@@ -222,14 +173,12 @@ private func objectHistory(seed: UInt64, count: Int, stretch: Int) -> [KeyOperat
         let small = UInt64(random.below(3))
         let flag = random.below(2) == 0
         let action: KeyOperation.Action
-        switch random.below(9) {
+        switch random.below(7) {
         case 0, 1: action = .write(1 + small)
         case 2, 3: action = .read(small)
-        case 4: action = .compareAndSet(from: small, to: 1 + UInt64(random.below(3)), succeeded: flag)
-        case 5: action = .delete(existed: flag)
-        case 6: action = .increment(by: 1, result: Int64(1 + small))
-        case 7: action = .append(1 + small, answer: .count(1 + random.below(2)))
-        default: action = .readChunks(flag ? [1 + small] : [1, 1 + small])
+        case 4: action = .write(0)
+        case 5: action = .increment(by: 1, result: Int64(1 + small))
+        default: action = .readNumber(flag ? Int64(small) : nil)
         }
         let start = UInt64(random.below(12))
         let choice = random.below(8)

@@ -32,11 +32,9 @@ private func validHistory(seed: UInt64, count: Int) -> [KeyOperation] {
         let value = values[key] ?? 0
         let moment = UInt64(number) * 10
         var action = KeyOperation.Action.read(value)
-        switch random.next(4) {
-        case 0: action = .write(UInt64(number))
-        case 1:
-            let from = random.next(2) == 0 ? value : 999_999
-            action = .compareAndSet(from: from, to: UInt64(number), succeeded: from == value)
+        switch random.next(8) {
+        case 0...2: action = .write(UInt64(number))
+        case 3: action = .write(0)
         default: break
         }
         let isLost = random.next(12) == 0
@@ -46,7 +44,7 @@ private func validHistory(seed: UInt64, count: Int) -> [KeyOperation] {
             key: key, action: action, start: start, end: isLost ? nil : moment + random.next(40))
         if !isDropped {
             let next = operation.apply(to: KeyState(value: value)) ?? KeyState(value: value)
-            values[key] = next.chunks.first ?? 0
+            values[key] = UInt64(next.counter)
         }
         history.append(operation)
     }
@@ -88,15 +86,6 @@ extension UInt64 {
 
     @Test func rejectsAValueNobodyWrote() {
         #expect(isViolated([operation(.write(1), 0, 1), operation(.read(7), 2, 3)]))
-    }
-
-    @Test func rejectsTwoWinnersOfOneSwap() {
-        #expect(
-            isViolated([
-                operation(.write(1), 0, 1),
-                operation(.compareAndSet(from: 1, to: 2, succeeded: true), 2, 9),
-                operation(.compareAndSet(from: 1, to: 3, succeeded: true), 2, 9),
-            ]))
     }
 
     @Test func anUnknownOutcomeMayComeLateOrNever() {

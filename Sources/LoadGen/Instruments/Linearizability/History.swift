@@ -5,32 +5,16 @@
 /// One call to one key. Values are numbers that stand for what was stored, 0 for "absent"; a good workload writes each
 /// value once.
 public struct KeyOperation: Hashable, Sendable {
-    /// What an append answered.
-    public enum AppendAnswer: Hashable, Sendable {
-        /// The number of parts in the key. If all parts are equally long, a length in bytes gives this number.
-        case count(Int)
-        /// Everything that the key holds now.
-        case whole([UInt64])
-    }
-
     /// A call and its answer. If no answer came, the results in the associated values are ignored.
     public enum Action: Hashable, Sendable {
         /// A read that returned this value.
         case read(UInt64)
         /// A read that returned a number, or nil for an absent key. A counter at 0 exists.
         case readNumber(Int64?)
-        /// A read that returned all appended parts, or none for an absent key.
-        case readChunks([UInt64])
-        /// A write that replaced the value.
+        /// A write that replaced the value. A write of 0 removes the key.
         case write(UInt64)
-        /// Wrote `to` if the value was `from`; answered whether it did.
-        case compareAndSet(from: UInt64, to: UInt64, succeeded: Bool)
-        /// Removed the key; answered whether there was one, as DEL's `:1` and `:0` do.
-        case delete(existed: Bool)
         /// Added to a number, absent counting as 0; answered with the new number.
         case increment(by: Int64, result: Int64)
-        /// Appended a part to the value. A written value counts as the first part.
-        case append(UInt64, answer: AppendAnswer)
     }
 
     /// What the caller knows of the effect.
@@ -70,33 +54,26 @@ public struct KeyOperation: Hashable, Sendable {
 
     var isRead: Bool {
         switch action {
-        case .read, .readNumber, .readChunks: true
-        case .write, .compareAndSet, .delete, .increment, .append: false
+        case .read, .readNumber: true
+        case .write, .increment: false
         }
     }
 
     /// True for unanswered reads and for operations that were never applied. Neither constrains the history.
     var tellsNothing: Bool { outcome == .notApplied || (isRead && effectiveEnd == nil) }
 
-    /// Values that the answer proves were in the key. Some write, append or increment must have produced them.
-    var valuesSeen: [UInt64] {
-        guard effectiveEnd != nil else { return [] }
+    /// The value that a read proves was in the key. Some write or increment must have produced it.
+    var valueSeen: UInt64? {
+        guard effectiveEnd != nil else { return nil }
         switch action {
-        case .read(let seen): return seen == 0 ? [] : [seen]
-        case .readNumber(let seen): return seen.map { [UInt64(bitPattern: $0)] } ?? []
-        case .readChunks(let seen), .append(_, .whole(let seen)): return seen
-        case .compareAndSet(let from, _, true): return from == 0 ? [] : [from]
-        case .compareAndSet, .write, .delete, .increment, .append: return []
+        case .read(let seen): return seen == 0 ? nil : seen
+        case .readNumber(let seen): return seen.map { UInt64(bitPattern: $0) }
+        case .write, .increment: return nil
         }
     }
 
-    /// The value that it may have put into the key; nil for an increment.
+    /// The value that a write may have put into the key.
     var valueWritten: UInt64? {
-        switch action {
-        case .write(let value), .append(let value, _): return value
-        case .compareAndSet(_, let to, let succeeded):
-            return succeeded || effectiveEnd == nil ? to : nil
-        case .read, .readNumber, .readChunks, .delete, .increment: return nil
-        }
+        if case .write(let value) = action { value } else { nil }
     }
 }

@@ -23,11 +23,8 @@ struct KeyHistory: Sendable {
     /// A write without an answer whose value nobody saw may as well never have happened, as long as nothing but reads
     /// and writes could have noticed it. Leaving these out spares the search most of its choices after a fault.
     private var withoutUnseenWrites: KeyHistory {
-        let isRegister = operations.allSatisfy { operation in
-            if case .write = operation.action { true } else { operation.isRead }
-        }
-        guard isRegister else { return self }
-        let seen = Set(operations.flatMap(\.valuesSeen))
+        guard !hasIncrements else { return self }
+        let seen = Set(operations.compactMap(\.valueSeen))
         // A write of 0 removes the value, which every read of an absent key may have seen.
         return keeping { index in
             let operation = operations[index]
@@ -35,6 +32,8 @@ struct KeyHistory: Sendable {
             return value == 0 || seen.contains(value)
         }
     }
+
+    private var hasIncrements: Bool { operations.contains { !$0.isRead && $0.valueWritten == nil } }
 
     private func keeping(_ isKept: (Int) -> Bool) -> KeyHistory {
         let kept = operations.indices.filter(isKept)
@@ -51,16 +50,16 @@ struct KeyHistory: Sendable {
     /// An operation that saw a value which nobody can have written before it was answered; nil when there is none.
     /// Increments make numbers that nobody wrote, so a key with increments is left to the search.
     var impossible: Int? {
+        guard !hasIncrements else { return nil }
         var firstWritten: [UInt64: UInt64] = [:]
         for operation in operations {
-            if case .increment = operation.action { return nil }
             guard let value = operation.valueWritten else { continue }
             firstWritten[value] = min(firstWritten[value] ?? .max, operation.start)
         }
-        return operations.indices.first { index in
-            guard let end = operations[index].effectiveEnd else { return false }
+        return operations.firstIndex { operation in
+            guard let end = operation.effectiveEnd, let value = operation.valueSeen else { return false }
             // At equal times operations count as overlapping, which never accuses wrongly.
-            return operations[index].valuesSeen.contains { value in firstWritten[value].map { $0 > end } ?? true }
+            return firstWritten[value].map { $0 > end } ?? true
         }
     }
 }

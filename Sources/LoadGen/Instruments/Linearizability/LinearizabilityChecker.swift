@@ -87,7 +87,7 @@ public struct LinearizabilityChecker: Sendable {
             weakened = Self.shrink(part, weakened, isViolated)
         }
         let answered = all.filter { !weakened.contains($0) }
-        let seen = Set(answered.flatMap { whole.operations[$0].valuesSeen })
+        let seen = Set(answered.compactMap { whole.operations[$0].valueSeen })
         let writers = whole.operations.indices.filter { index in
             !answered.contains(index) && whole.operations[index].valueWritten.map { seen.contains($0) } == true
         }
