@@ -14,22 +14,14 @@ private struct Answers: Decodable {
         var logarithms: [Double]
         var p: Double
     }
-    struct Quantile: Decodable {
-        var count: Int
-        var quantile: Double
-        var confidence: Double
-        var ranks: [Int?]
-    }
     struct Ratio: Decodable {
         var above: [Double]
         var below: [Double]
-        var paired: Bool
         var low: Double
         var high: Double
     }
     var trimmed: [Trimmed]
     var student: [[Double]]
-    var quantiles: [Quantile]
     var ratios: [Ratio]
     var normal: [[Double]]
 
@@ -60,33 +52,8 @@ private func isClose(_ value: Double, _ expected: Double, within tolerance: Doub
         #expect(Sample([]).mean == nil)
         #expect(Sample([7]).median == 7)
         #expect(Sample([7]).standardDeviation == nil)
-        #expect(Sample([1, 2, 3, 4, 5]).medianInterval() == nil)
-        #expect(BootstrapRatio([1, 2], by: [1, 2, 3], isPaired: false) == nil)
+        #expect(BootstrapRatio([1, 2], by: [1, 2, 3]) == nil)
         #expect(VerdictRule.judge([]).isEmpty)
-    }
-
-    @Test func sixValuesHoldTheMedian() throws {
-        let interval = try #require(Sample([6, 5, 4, 3, 2, 1]).medianInterval())
-        #expect(interval.value == 3.5 && interval.low == 1 && interval.high == 6)
-        #expect(isClose(interval.confidence, 1 - 2.0 / 64))
-    }
-
-    @Test func quantileRanksAreThoseOfScipy() throws {
-        for answer in try Answers.load().quantiles {
-            let ranks = QuantileRanks(
-                count: answer.count, quantile: answer.quantile, confidence: answer.confidence)
-            let expected = answer.ranks.compactMap(\.self)
-            #expect([ranks?.low, ranks?.high].compactMap(\.self) == (expected.count == 2 ? expected : []), "\(answer)")
-            #expect(ranks.map { $0.confidence >= answer.confidence } ?? true)
-        }
-    }
-
-    /// The normal approximation takes over without a jump.
-    @Test func quantileRanksOfLargeSamples() throws {
-        let exact = try #require(QuantileRanks(count: QuantileRanks.exactMax, quantile: 0.99))
-        let normal = try #require(QuantileRanks(count: QuantileRanks.exactMax + 1, quantile: 0.99))
-        #expect(abs(exact.low - normal.low) <= 1 && abs(exact.high - normal.high) <= 2)
-        #expect(QuantileRanks(count: 20_000, quantile: 0.9999) == nil)
     }
 
     @Test func trimmedMeansAreTestedAsByScipy() throws {
@@ -119,13 +86,13 @@ private func isClose(_ value: Double, _ expected: Double, within tolerance: Doub
     /// Both resample at random, so their ends differ by a small part of the interval.
     @Test func bootstrapRatiosAreThoseOfScipy() throws {
         for answer in try Answers.load().ratios {
-            let ratio = try #require(BootstrapRatio(answer.above, by: answer.below, isPaired: answer.paired))
+            let ratio = try #require(BootstrapRatio(answer.above, by: answer.below))
             let estimate = ratio.estimate(seed: 7)
             let width = answer.high - answer.low
             #expect(abs(estimate.low - answer.low) < width / 20 && abs(estimate.high - answer.high) < width / 20)
             #expect(ratio.estimate(resamples: 100, seed: 7) == ratio.estimate(resamples: 100, seed: 7))
         }
-        let equal = try #require(BootstrapRatio([2, 2, 2], by: [4, 4, 4], isPaired: true)).estimate(seed: 1)
+        let equal = try #require(BootstrapRatio([2, 2, 2], by: [4, 4, 4])).estimate(seed: 1)
         #expect(equal.low == 0.5 && equal.high == 0.5)
     }
 

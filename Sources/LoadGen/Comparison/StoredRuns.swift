@@ -79,7 +79,7 @@ struct StoredRuns {
                 let (above, below) = figure.quantity.isLessBetter ? (before, after) : (after, before)
                 // With fewer runs the interval would be far too narrow.
                 if min(before.count, after.count) >= Self.intervalRunsMin,
-                    let ratio = BootstrapRatio(above, by: below, isPaired: false)?.estimate(seed: seed)
+                    let ratio = BootstrapRatio(above, by: below)?.estimate(seed: seed)
                 {
                     (row.ratio, row.low, row.high) = (ratio.value, ratio.low, ratio.high)
                 }

@@ -17,18 +17,11 @@ def trimmed(values):
     return dict(logarithms=values, p=float(answer.pvalue))
 
 
-def quantile(count, part, confidence):
-    values = numpy.arange(1, count + 1)
-    ends = stats.quantile_test(values, q=0, p=part).confidence_interval(confidence)
-    return dict(count=count, quantile=part, confidence=confidence,
-                ranks=[None if numpy.isnan(end) else int(end) for end in ends])
-
-
-def ratio(count, paired):
+def ratio(count):
     above, below = dice.lognormal(0.3, 0.4, count).round(4), dice.lognormal(0, 0.3, count).round(4)
-    answer = stats.bootstrap((above, below), lambda x, y, axis=-1: x.mean(axis=axis) / y.mean(axis=axis), paired=paired,
+    answer = stats.bootstrap((above, below), lambda x, y, axis=-1: x.mean(axis=axis) / y.mean(axis=axis),
                              vectorized=True, n_resamples=100_000, method="BCa", rng=dice).confidence_interval
-    return dict(above=list(above), below=list(below), paired=paired, low=float(answer.low), high=float(answer.high))
+    return dict(above=list(above), below=list(below), low=float(answer.low), high=float(answer.high))
 
 
 def split(before, after):
@@ -45,9 +38,7 @@ found = dict(
     trimmed=[trimmed(sample) for sample in samples if len(sample) >= 3],
     student=[[degrees, part, float(stats.t.isf(part / 2, degrees))] for degrees in (1, 2, 3, 8, 45)
              for part in (0.05, 1e-4)],
-    quantiles=[quantile(count, part, confidence) for count in (5, 6, 10, 100, 2500)
-               for part in (0.5, 0.99) for confidence in (0.9, 0.95)],
-    ratios=[ratio(count, paired) for count in (12, 40) for paired in (True, False)],
+    ratios=[ratio(count) for count in (12, 12, 40, 40)],
     normal=[[part, float(stats.norm.ppf(part))] for part in (1e-9, 0.001, 0.025, 0.5, 0.8, 0.999999)],
     splits=[split(*sides) for sides in ((3, 3), (10, 0), (9, 14), (40, 5), (30, 60))])
 with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "statistics.json"), "w", encoding="utf-8") as file:

@@ -6,32 +6,26 @@ import Base
 public struct BootstrapRatio: Sendable {
     private let numerators: [Double]
     private let denominators: [Double]
-    private let isPaired: Bool
 
     /// Below this many values on a side, resampling only repeats them.
     public static let countMin = 3
 
-    /// Creates the ratio of two samples. Fails if either has fewer than three values.
-    ///
-    /// Set `isPaired` if values at the same index belong together, as in one block, and not to independent runs.
-    /// - Precondition: every value is finite and above 0; paired samples have the same number of values.
-    public init?(_ numerators: [Double], by denominators: [Double], isPaired: Bool) {
+    /// Creates the ratio of two independent samples. Fails if either has fewer than three values.
+    /// - Precondition: every value is finite and above 0.
+    public init?(_ numerators: [Double], by denominators: [Double]) {
         precondition(
             (numerators + denominators).allSatisfy { $0.isFinite && $0 > 0 }, "a ratio needs finite values above 0")
-        precondition(!isPaired || numerators.count == denominators.count, "paired values come in pairs")
         guard min(numerators.count, denominators.count) >= Self.countMin else { return nil }
         self.numerators = numerators
         self.denominators = denominators
-        self.isPaired = isPaired
     }
 
     /// The mean of the numerators divided by the mean of the denominators.
     public var value: Double { Self.mean(numerators) / Self.mean(denominators) }
 
-    /// Computes the confidence interval. The same values and seed give the same interval.
+    /// Computes the confidence interval of 95 %. The same values and seed give the same interval.
     /// - Complexity: O(resamples · n).
-    public func estimate(confidence: Double = 0.95, resamples: Int = 4000, seed: UInt64) -> Estimate {
-        precondition(confidence > 0 && confidence < 1, "a confidence lies between 0 and 1")
+    public func estimate(resamples: Int = 4000, seed: UInt64) -> Estimate {
         precondition(resamples >= 100, "an interval needs at least 100 resamples")
         let value = value
         var random = SeededRandom(seed: seed)
@@ -47,32 +41,23 @@ public struct BootstrapRatio: Sendable {
             let level = NormalDistribution.cumulative(bias + shifted / (1 - acceleration * shifted))
             return spread.quantile(level) ?? value
         }
-        let tail = (1 - confidence) / 2
-        return Estimate(value: value, low: end(tail), high: end(1 - tail), confidence: confidence)
+        let tail = (1 - 0.95) / 2
+        return Estimate(value: value, low: end(tail), high: end(1 - tail))
     }
 
     private func resample(_ random: inout SeededRandom) -> Double {
-        var above = 0.0
-        var below = 0.0
-        for _ in numerators.indices {
-            let place = random.below(numerators.count)
-            above += numerators[place]
-            if isPaired { below += denominators[place] }
-        }
-        if !isPaired {
-            for _ in denominators.indices { below += denominators[random.below(denominators.count)] }
-        }
-        return above / Double(numerators.count) / (below / Double(denominators.count))
+        func draw(_ values: [Double]) -> [Double] { values.map { _ in values[random.below(values.count)] } }
+        return Self.mean(draw(numerators)) / Self.mean(draw(denominators))
     }
 
     /// The jackknife estimate of how the standard error changes with the value.
     private var acceleration: Double {
         let above = Self.mean(numerators)
         let below = Self.mean(denominators)
-        let fewer = numerators.map { Self.mean(numerators, without: $0) }
-        let fewerBelow = denominators.map { Self.mean(denominators, without: $0) }
-        let groups =
-            isPaired ? [zip(fewer, fewerBelow).map(/)] : [fewer.map { $0 / below }, fewerBelow.map { above / $0 }]
+        let groups = [
+            numerators.map { Self.mean(numerators, without: $0) / below },
+            denominators.map { above / Self.mean(denominators, without: $0) },
+        ]
         var cubes = 0.0
         var squares = 0.0
         for ratios in groups {

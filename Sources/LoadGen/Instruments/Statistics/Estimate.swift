@@ -9,12 +9,9 @@ public struct Estimate: Codable, Hashable, Sendable {
     public var low: Double
     /// The upper end of the interval.
     public var high: Double
-    /// The confidence level, as a fraction. Where only discrete levels exist, as with ranks, it may exceed the
-    /// requested level.
-    public var confidence: Double
 
     /// Applies a non-decreasing function, such as `exp`, to the value and both ends.
     public func map(_ transform: (Double) -> Double) -> Estimate {
-        Estimate(value: transform(value), low: transform(low), high: transform(high), confidence: confidence)
+        Estimate(value: transform(value), low: transform(low), high: transform(high))
     }
 }

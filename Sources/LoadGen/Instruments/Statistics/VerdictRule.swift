@@ -85,8 +85,7 @@ package struct VerdictRule: Sendable {
             } else {
                 verdict = abs(row.effect) + reach <= log(1 + sameMax) ? .same : .unclear
             }
-            let logarithms = Estimate(
-                value: row.effect, low: row.effect - reach, high: row.effect + reach, confidence: 1 - test.level)
+            let logarithms = Estimate(value: row.effect, low: row.effect - reach, high: row.effect + reach)
             let detectable = PairedComparison.ratio(reach + threeOfFour * row.standardError) - 1
             return Judgement(
                 ratio: logarithms.map(PairedComparison.ratio), pValue: test.pValue,
