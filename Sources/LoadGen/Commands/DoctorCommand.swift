@@ -77,7 +77,7 @@ struct DoctorCommand: ParsableCommand, DirectCommand {
         return [timer(floors.timer)] + others.map { Finding(verdict: .ok, check: $0.name, detail: $0.text) }
     }
 
-    private func timer(_ floor: TimerFloor) -> Finding {
+    private func timer(_ floor: TimeFloor) -> Finding {
         let limits = Self.timerSeconds
         return Finding(
             verdict: floor.p99Seconds > limits.voiding

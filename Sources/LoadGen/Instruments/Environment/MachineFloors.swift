@@ -6,15 +6,15 @@ internal import Glibc
 /// The floors that don't depend on a disk. One that could not be measured is nil.
 public struct MachineFloors: Codable, Hashable, Sendable {
     /// How late a sleeping thread wakes.
-    public var timer: TimerFloor
+    public var timer: TimeFloor
     /// A round trip over TCP.
-    public var loopback: LoopbackFloor?
+    public var loopback: TimeFloor?
     /// How fast one thread copies a large buffer.
     public var memcpyBytesPerSecond: Double?
 
     /// Measures all three floors. The timer probe sleeps `sleeps` times for a millisecond.
     public static func probe(sleeps: Int = 200) -> MachineFloors {
-        MachineFloors(timer: .probe(count: sleeps), loopback: .probe(), memcpyBytesPerSecond: copyRate())
+        MachineFloors(timer: .timer(count: sleeps), loopback: .loopback(), memcpyBytesPerSecond: copyRate())
     }
 
     /// The name and the formatted figures of each floor.

@@ -3,16 +3,10 @@
 import Base
 internal import Glibc
 
-/// Times of round trips, one after the other.
-public struct LoopbackFloor: Codable, Hashable, Sendable {
-    /// The median.
-    public var p50Seconds: Double
-    /// The 99th percentile.
-    public var p99Seconds: Double
-
-    /// Makes `count` round trips, or as many as fit into half a second.
+extension TimeFloor {
+    /// Makes `count` round trips, one after the other, or as many as fit into half a second.
     /// - Returns: nil when the connection fails.
-    public static func probe(count: Int = 1000) -> LoopbackFloor? {
+    public static func loopback(count: Int = 1000) -> TimeFloor? {
         guard let (client, server) = connectedPair() else { return nil }
         let echo = WorkerThread(name: "loopback") {
             while receiveByte(server), sendByte(server) {}
@@ -31,8 +25,7 @@ public struct LoopbackFloor: Codable, Hashable, Sendable {
             guard sendByte(client), receiveByte(client) else { return nil }
             times.append(MonotonicClock.seconds(from: start, to: MonotonicClock.now()))
         } while times.count < count && MonotonicClock.now() < end
-        let sample = Sample(times)
-        return LoopbackFloor(p50Seconds: sample.median ?? 0, p99Seconds: sample.quantile(0.99) ?? 0)
+        return of(times)
     }
 
     /// Nagle's algorithm delays nothing here: each answer acknowledges the only byte under way.
