@@ -7,17 +7,14 @@ import LabComparison
 import LabScenarios
 import LoadCore
 import StorageLab
-import UserInput
 
 struct ListCommand: ParsableCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "Lists suites, scenarios, faults, options and drivers, one line each.",
         shouldDisplay: false)
 
-    enum Topic: String, ExpressibleByArgument, CaseIterable {
+    enum Topic: String, TypedArgument {
         case commands, suites, scenarios, faults, options, drivers
-
-        init?(argument: String) { self.init(typed: argument) }
     }
 
     @Argument(help: "What to list (default: everything).")

@@ -7,14 +7,13 @@ import LabKit
 import LabScenarios
 import LoadCore
 import StorageLab
-import UserInput
 
 struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
     static let configuration = CommandConfiguration(
         commandName: "suite", abstract: "Runs a set of scenarios: an overview in a minute, or one area in depth.",
         discussion: Name.allCases.map { "\($0.rawValue): \($0.summary)" }.joined(separator: "\n"))
 
-    enum Name: String, ExpressibleByArgument, CaseIterable {
+    enum Name: String, TypedArgument {
         case main, quick, full, storage, failover, endurance
 
         var summary: String {
@@ -27,8 +26,6 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
             case .endurance: "the workload kv_a for half an hour, then soak for half an hour"
             }
         }
-
-        init?(argument: String) { self.init(typed: argument) }
     }
 
     @Argument(help: "Which suite.")
@@ -71,10 +68,8 @@ struct SuiteCommand: ParsableCommand, LabCommand, DirectCommand {
     }
 
     private static func parse(_ line: [String]) throws(LoadGenError) -> any ParsableCommand {
-        do {
-            return try LoadGenCommand.parseSubcommand(line)
-        } catch {
-            throw .usage("\(line.prefix(2).joined(separator: " ")): \(LoadGenCommand.message(for: error))")
+        try LoadGenError.wrapping(LoadGenCommand.parseSubcommand(line)) {
+            .usage("\(line.prefix(2).joined(separator: " ")): \(LoadGenCommand.message(for: $0))")
         }
     }
 

@@ -6,9 +6,7 @@ import LabKit
 package import LoadCore
 import UserInput
 
-extension ComparisonKind: ExpressibleByArgument {
-    package init?(argument: String) { self.init(typed: argument) }
-}
+extension ComparisonKind: TypedArgument {}
 
 package struct CompareCommand: ParsableCommand, DirectCommand {
     package static let configuration = CommandConfiguration(

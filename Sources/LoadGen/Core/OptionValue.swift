@@ -1,9 +1,16 @@
 // Parses option values. The error for an unknown value lists the valid ones.
-import ArgumentParser
+package import ArgumentParser
 package import IOBackend
 package import Memory
 package import Storage
 import UserInput
+
+/// An enumeration whose cases a user may type on the command line in any usual spelling.
+package protocol TypedArgument: ExpressibleByArgument, CaseIterable, RawRepresentable<String> {}
+
+extension TypedArgument {
+    package init?(argument: String) { self.init(typed: argument) }
+}
 
 package enum OptionValue {
     package static func io(_ word: String) throws -> IOBackendKind { try parse("io", word) }

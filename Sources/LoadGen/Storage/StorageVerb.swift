@@ -1,9 +1,9 @@
 // The verbs of `LoadGen storage`, named as in RocksDB's db_bench, so that one command line can be typed to both.
 import ArgumentParser
-import UserInput
+import LoadCore
 
 /// One measurement, or one step between measurements.
-package enum StorageVerb: String, CaseIterable, ExpressibleByArgument, Sendable {
+package enum StorageVerb: String, TypedArgument, Sendable {
     case fillseq, fillrandom, overwrite, fillsync
     case readrandom, multireadrandom, readmissing, readseq, seekrandom, readwhilewriting
     case compact, flush, waitforcompaction
@@ -32,6 +32,4 @@ package enum StorageVerb: String, CaseIterable, ExpressibleByArgument, Sendable 
 
     /// Runs once and by itself, whatever --threads and --num say.
     var isSingle: Bool { [.compact, .flush, .waitforcompaction, .dropcache].contains(self) }
-
-    package init?(argument: String) { self.init(typed: argument) }
 }

@@ -24,10 +24,8 @@ package struct PeersCommand: ParsableCommand, DirectCommand {
             """,
         shouldDisplay: false)
 
-    enum Suite: String, ExpressibleByArgument, CaseIterable {
+    enum Suite: String, TypedArgument {
         case storage, io, kv, etcd, log, all, operations, generator
-
-        init?(argument: String) { self.init(typed: argument) }
     }
 
     @Argument(help: "Which systems.")

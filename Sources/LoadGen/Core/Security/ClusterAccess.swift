@@ -4,7 +4,6 @@ package import ArgumentParser
 import NIOSSL
 package import StrataClient
 import Synchronization
-import UserInput
 
 /// The flags for a secured cluster, as Server's commands have them.
 package struct AccessOptions: ParsableArguments, SecurityFlags {
@@ -128,8 +127,6 @@ package struct ClusterAccess: Sendable {
 }
 
 /// The values of `--security`.
-package enum SecurityLevel: String, CaseIterable, ExpressibleByArgument, Sendable {
+package enum SecurityLevel: String, TypedArgument, Sendable {
     case off, tls, full
-
-    package init?(argument: String) { self.init(typed: argument) }
 }

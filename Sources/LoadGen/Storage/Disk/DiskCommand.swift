@@ -10,25 +10,21 @@ package import LoadCore
 import UserInput
 
 /// What is done to the file.
-package enum DiskPattern: String, ExpressibleByArgument, CaseIterable, Sendable {
+package enum DiskPattern: String, TypedArgument, Sendable {
     /// Blocks at random places of a file that was written before.
     case randread
     /// Sequential blocks, each durable before the next.
     case append
-
-    package init?(argument: String) { self.init(typed: argument) }
 }
 
 /// The initial state of the file for `append`.
-package enum DiskFileState: String, ExpressibleByArgument, CaseIterable, Sendable {
+package enum DiskFileState: String, TypedArgument, Sendable {
     /// Empty: each append makes the file longer.
     case growing
     /// As long as needed, its blocks reserved but never written.
     case preallocated
     /// Completely written before, so that appends overwrite existing blocks.
     case recycled
-
-    package init?(argument: String) { self.init(typed: argument) }
 }
 
 /// The result of one run, as a comparison reads it.
