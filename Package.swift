@@ -413,9 +413,9 @@ let package = Package(
         tests(
             "LoadGenTests",
             [
-                "Base", "CommandOptions", "IOBackend", "KafkaProtocol", "LabCluster", "LabComparison", "LabKit",
-                "LabScenarios", "LoadCore", "LoadGenCommands", "Memory", "ProcessLimits", "Records", "Storage",
-                "StorageLab", "StrataProtocol", "TestSupport", "UserInput", arguments,
+                "Base", "CommandOptions", "IOBackend", "KafkaProtocol", "LabCluster", "LabComparison", "LabInstruments",
+                "LabKit", "LabScenarios", "LoadCore", "LoadGenCommands", "Memory", "ProcessLimits", "Records",
+                "Storage", "StorageLab", "StrataProtocol", "TestSupport", "UserInput", arguments,
             ] + grpc),
         tests("InterfaceTests", ["Server", "LoadGen", "SimulatedIO", "StrataProtocol", "TestSupport", protobuf]),
         tests(

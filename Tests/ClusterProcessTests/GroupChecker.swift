@@ -120,3 +120,27 @@ struct GroupChecker: Sendable {
         return older + again
     }
 }
+
+extension GroupEvent {
+    /// Parses a log line. Fails for a malformed one, but can't detect a line that was cut within its last field.
+    init?(line: some StringProtocol) {
+        let words = line.split(separator: " ", omittingEmptySubsequences: false)
+        guard words.count >= 3, let time = UInt64(words[1]) else { return nil }
+        let numbers = words[2...].map { UInt64($0) }
+        switch (words[0], numbers.count) {
+        case ("owns", 1):
+            let partitions = words[2].split(separator: ",").map { UInt32($0) }
+            guard !partitions.contains(nil) else { return nil }
+            self.init(time: time, kind: .owns(partitions.compactMap(\.self)))
+        case ("reads", 2):
+            guard let partition = numbers[0].flatMap(UInt32.init(exactly:)), let offset = numbers[1] else { return nil }
+            self.init(time: time, kind: .reads(partition: partition, offset: offset))
+        case ("committed", 3):
+            guard let partition = numbers[0].flatMap(UInt32.init(exactly:)), let offset = numbers[1],
+                let since = numbers[2]
+            else { return nil }
+            self.init(time: time, kind: .committed(partition: partition, offset: offset, since: since))
+        default: return nil
+        }
+    }
+}

@@ -59,9 +59,9 @@ import Testing
         try FileManager.default.createDirectory(at: products, withIntermediateDirectories: true)
         defer { try? FileManager.default.removeItem(at: folder) }
         let executable = products.appendingPathComponent("LoadGen").path
-        #expect(PackageCheckout.containing(executable: executable)?.folder != folder.path)
+        #expect(PackageCheckout.containing(executable: executable) != folder.path)
         try Data().write(to: folder.appendingPathComponent("Package.swift"))
-        let found = try #require(PackageCheckout.containing(executable: executable)?.folder)
+        let found = try #require(PackageCheckout.containing(executable: executable))
         #expect(URL(fileURLWithPath: found).lastPathComponent == folder.lastPathComponent)
     }
 

@@ -35,7 +35,7 @@ import Testing
         #expect(Scale.label(0.00002, .duration) == "20 µs")
         #expect(Scale.label(2, .duration) == "2 s")
         #expect(Scale.label(0.25, .ratio) == "0.25")
-        #expect(Scale.label(100, .seconds) == "100")
+        #expect(Scale.label(100, .ratio) == "100")
     }
 
     /// Checks for errors that XML parsers reject: an unescaped `<` or an unclosed element.

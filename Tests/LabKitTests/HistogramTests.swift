@@ -41,13 +41,11 @@ import Testing
         #expect(abs(Double(merged.value(at: 0.995)) - 1e8) < 2e5)
     }
 
-    @Test func emptyAndReset() {
+    @Test func anEmptyHistogramReadsAsZero() {
         var histogram = LatencyHistogram()
         #expect(histogram.value(at: 0.5) == 0)
         #expect(histogram.minimum == 0)
         #expect(!histogram.supports(0.5))
-        histogram.record(5)
-        histogram.reset()
         #expect(histogram.count == 0)
         #expect(histogram.maximum == 0)
         histogram.merge(LatencyHistogram())

@@ -1,7 +1,8 @@
 // The check distinguishes a falling or rising rate from one that is only noisy.
-import LabKit
 import SuiteTraits
 import Testing
+
+@testable import LabKit
 
 @Suite(.shared) struct SteadyRateTests {
     private func check(_ rates: [UInt64], loop: ScenarioResult.Loop = .closed) -> Check? {
@@ -17,7 +18,7 @@ import Testing
         let result = ScenarioResult(
             scenario: "kv_a", operation: "mixed", title: "", loop: loop, clients: 1, windowSeconds: 10,
             counts: OperationCounts(), operationsPerSecond: 0, payloadBytesPerSecond: 0)
-        return series.steadyRate(of: [result], after: 1)
+        return series.steadyRate(of: [(result, 1)])
     }
 
     @Test func aTrendIsFoundAndNoiseIsNot() throws {

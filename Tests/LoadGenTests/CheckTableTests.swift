@@ -3,6 +3,7 @@ import Foundation
 import SuiteTraits
 import Testing
 
+@testable import LabInstruments
 @testable import LabKit
 @testable import LabScenarios
 @testable import LoadCore

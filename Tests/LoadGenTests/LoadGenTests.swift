@@ -16,15 +16,13 @@ import Testing
 
 @Suite(.exclusive) struct LoadGenTests {
     @Test func onlyADebugBuildInACheckoutRebuildsItself() {
-        func decide(_ isDebug: Bool, _ isAllowed: Bool, _ checkout: String?) -> ReleaseBuild.Decision {
+        func decide(_ isAllowed: Bool, _ checkout: String?) -> ReleaseBuild.Decision {
             ReleaseBuild.decide(
-                isDebug: isDebug, isDebugAllowed: isAllowed, executable: "/a/.build/triple/debug/LoadGen",
-                checkout: checkout)
+                isDebugAllowed: isAllowed, executable: "/a/.build/triple/debug/LoadGen", checkout: checkout)
         }
-        #expect(decide(false, false, "/a") == .goOn)
-        #expect(decide(true, true, "/a") == .goOn)
-        #expect(decide(true, false, nil) == .warn)
-        #expect(decide(true, false, "/a") == .rebuild(checkout: "/a", scratch: "/a/.build"))
+        #expect(decide(true, "/a") == .goOn)
+        #expect(decide(false, nil) == .warn)
+        #expect(decide(false, "/a") == .rebuild(checkout: "/a", scratch: "/a/.build"))
     }
 
     @Test func plansFollowTheOptions() throws {

@@ -9,11 +9,11 @@ package final class ElectionWatch: Sendable {
     private struct State {
         var first: [String: UInt64] = [:]
         var newest: [String: UInt64] = [:]
-        var isStopping = false
     }
 
     private let state = Mutex(State())
-    private let hasEnded = Atomic<Bool>(false)
+    private let stopRequest = Occurrence()
+    private let end = Occurrence()
     private let probes: [NodeProbe]
     private static let pauseSeconds = 1.0
 
@@ -21,22 +21,16 @@ package final class ElectionWatch: Sendable {
     package init(_ probes: [NodeProbe]) {
         self.probes = probes
         WorkerThread(name: "elections") { [self] in
-            while !state.withLock({ $0.isStopping }) {
-                readTerms()
-                let end = MonotonicClock.now() + UInt64(Self.pauseSeconds * 1e9)
-                while MonotonicClock.now() < end, !state.withLock({ $0.isStopping }) {
-                    MonotonicClock.sleep(seconds: 0.05)
-                }
-            }
-            hasEnded.store(true, ordering: .releasing)
+            repeat { readTerms() } while !stopRequest.wait(seconds: Self.pauseSeconds)
+            end.happen()
         }
     }
 
     /// Ends the watch.
     /// - Returns: groups seen, and terms that began since each was first seen.
     package func stop() -> (groups: Int, elections: UInt64) {
-        state.withLock { $0.isStopping = true }
-        while !hasEnded.load(ordering: .acquiring) { MonotonicClock.sleep(seconds: 0.005) }
+        stopRequest.happen()
+        while !end.wait(seconds: Self.pauseSeconds) {}
         readTerms()
         return state.withLock { state in
             (state.newest.count, state.newest.reduce(0) { $0 + $1.value - (state.first[$1.key] ?? $1.value) })

@@ -13,10 +13,8 @@ extension EmbeddedCluster {
 
     /// Removes the folder of a node that does not run. Started again, it asks to be added as a new member.
     func wipe(_ index: Int) throws(LoadGenError) {
-        do {
-            try FileManager.default.removeItem(atPath: nodes[index].dataFolder)
-        } catch {
-            throw LoadGenError.cluster("can't wipe \(nodes[index].name): \(error)")
+        try LoadGenError.wrapping(FileManager.default.removeItem(atPath: nodes[index].dataFolder)) {
+            .cluster("can't wipe \(nodes[index].name): \($0)")
         }
         nodes[index].joins = true
     }
@@ -77,11 +75,9 @@ extension EmbeddedCluster {
             unlink(path)
             return
         }
-        do {
-            // Atomic, so that no node reads half a word.
-            try Data(word.utf8).write(to: URL(fileURLWithPath: path), options: .atomic)
-        } catch {
-            throw LoadGenError.failed("can't write \(path): \(error)")
+        // Atomic, so that no node reads half a word.
+        try LoadGenError.wrapping(Data(word.utf8).write(to: URL(fileURLWithPath: path), options: .atomic)) {
+            .failed("can't write \(path): \($0)")
         }
     }
 }

@@ -288,10 +288,7 @@ package final class EmbeddedCluster {
     package func close(keepLogs: Bool) {
         slowDown?.end()
         slowDown = nil
-        for index in nodes.indices {
-            nodes[index].process?.killNow()
-            nodes[index].process = nil
-        }
+        for index in nodes.indices { _ = kill(index) }
         network.close()
         network = .loopback
         guard !keepsData else { return }

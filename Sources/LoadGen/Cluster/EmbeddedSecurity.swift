@@ -23,10 +23,8 @@ package struct EmbeddedSecurity {
 
     init(_ level: SecurityLevel, folder: String) throws(LoadGenError) {
         self.level = level
-        do {
-            authority = try TrialAuthority(folder: folder)
-        } catch {
-            throw .cluster("can't make certificates in \(folder): \(error)")
+        authority = try LoadGenError.wrapping(TrialAuthority(folder: folder)) {
+            .cluster("can't make certificates in \(folder): \($0)")
         }
     }
 

@@ -33,7 +33,8 @@ package final class LeadershipWatch: Sendable {
                     if let answer, !answer.isLeader { committedBefore = answer.commitIndex }
                     // A leader commits nothing before the first entry of its own term (Raft, 5.4.2).
                     if let answer, answer.isLeader, let before = committedBefore, answer.commitIndex > before {
-                        noteCommit()
+                        let now = MonotonicClock.now()
+                        state.withLock { $0.committedAt = $0.committedAt ?? now }
                     }
                     MonotonicClock.sleep(seconds: Self.pauseSeconds)
                 }
@@ -47,11 +48,6 @@ package final class LeadershipWatch: Sendable {
             if state.lostAt == nil { state.lostAt = now }
             if isLed, state.ledAt == nil { state.ledAt = now }
         }
-    }
-
-    private func noteCommit() {
-        let now = MonotonicClock.now()
-        state.withLock { state in if state.committedAt == nil { state.committedAt = now } }
     }
 
     /// Ends the watch.

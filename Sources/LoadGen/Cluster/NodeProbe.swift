@@ -56,15 +56,14 @@ package struct NodeProbe: Sendable {
     }()
 
     /// Nil when the node does not answer properly within `seconds`.
-    package func status(seconds: Double = 0.5) -> NodeReport? {
-        guard let body = get("/status", seconds: seconds) else { return nil }
-        return try? JSONDecoder().decode(NodeReport.self, from: Data(body))
-    }
+    package func status(seconds: Double = 0.5) -> NodeReport? { json("/status", seconds: seconds) }
 
     /// The members of the cluster as the node sees them.
-    package func members(seconds: Double = 0.5) -> MembersReport? {
-        guard let body = get("/cluster", seconds: seconds) else { return nil }
-        return try? JSONDecoder().decode(MembersReport.self, from: Data(body))
+    package func members(seconds: Double = 0.5) -> MembersReport? { json("/cluster", seconds: seconds) }
+
+    /// Decodes the body of a 2xx answer; nil for any other answer, or none.
+    func json<Answer: Decodable>(_ path: String, seconds: Double) -> Answer? {
+        get(path, seconds: seconds).flatMap { try? JSONDecoder().decode(Answer.self, from: Data($0)) }
     }
 
     /// Returns nil if the node does not answer within `seconds`.

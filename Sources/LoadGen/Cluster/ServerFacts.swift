@@ -1,5 +1,4 @@
 // The option values that the servers report. Results are labelled with these, not with the requested values.
-import LabKit
 
 /// Labels of `strata_node_info` on a node's /metrics.
 package struct ServerFacts: Hashable, Sendable {
@@ -16,8 +15,7 @@ package struct ServerFacts: Hashable, Sendable {
     private static let metric = "strata_node_info"
 
     package static func ask(_ probe: NodeProbe) -> ServerFacts {
-        guard let body = probe.get("/metrics", seconds: 2) else { return ServerFacts() }
-        return parse(String(decoding: body, as: UTF8.self))
+        parse(String(decoding: probe.get("/metrics", seconds: 2) ?? [], as: UTF8.self))
     }
 
     /// - Parameter labels: the value of each option, by name.

@@ -31,9 +31,7 @@ package struct StateHashes: Hashable, Sendable {
         }
         for node in cluster.nodes {
             for group in hashes.groups {
-                guard let body = node.probe.get("/hash?group=\(group)", seconds: 5),
-                    let answer = try? JSONDecoder().decode(Answer.self, from: Data(body))
-                else { continue }
+                guard let answer: Answer = node.probe.json("/hash?group=\(group)", seconds: 5) else { continue }
                 hashes.byNode[node.name, default: [:]][group] = "\(answer.applied):\(answer.hash)"
                 hashes.reserved[group, default: []].insert(answer.sessions)
             }

@@ -29,9 +29,7 @@ struct ReproduceCommand: ParsableCommand, DirectCommand {
     func execute(_ arguments: [String]) throws(LoadGenError) -> ExitStatus {
         let (then, line, changes) = try repetition(in: ProcessInfo.processInfo.environment)
         let executable = try ComparisonStage.executable()
-        let checkout = PackageCheckout.containing(executable: executable)?.folder
-        let here = RunEnvironment.capture(dataFolder: FileManager.default.currentDirectoryPath, checkout: checkout)
-        for difference in Self.differences(then, here) {
+        for difference in Self.differences(then, .ofProgram(executable)) {
             StandardError.write("differs from that run: \(difference)\n")
         }
         let prefix = changes.isEmpty ? [] : ["env"] + changes

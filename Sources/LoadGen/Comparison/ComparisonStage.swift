@@ -37,7 +37,7 @@ package enum ComparisonStage {
     /// The sides of `compare commits`. Scripts/build-release builds their programs, and keeps them for the next time.
     /// Call it before `SignalThread` starts, so that Ctrl-C stops a build.
     private static func builds(of words: [String]) throws(LoadGenError) -> [ComparisonSide] {
-        guard let checkout = PackageCheckout.containing(executable: try executable())?.folder else {
+        guard let checkout = PackageCheckout.containing(executable: try executable()) else {
             throw .usage("compare commits needs a checkout of Strata; run a LoadGen that was built inside one")
         }
         let commits = try words.map { word throws(LoadGenError) -> String in

@@ -7,16 +7,16 @@ import ProcessLimits
 
 package enum ReleaseBuild {
     enum Decision: Hashable {
-        /// This is a release build, or the user insists.
+        /// The user insists on the debug build.
         case goOn
         /// A debug build outside of a checkout: it can't rebuild itself.
         case warn
         case rebuild(checkout: String, scratch: String)
     }
 
-    /// Decides whether to rebuild. Has no side effects.
-    static func decide(isDebug: Bool, isDebugAllowed: Bool, executable: String, checkout: String?) -> Decision {
-        if !isDebug || isDebugAllowed { return .goOn }
+    /// Decides whether a debug build rebuilds itself. Has no side effects.
+    static func decide(isDebugAllowed: Bool, executable: String, checkout: String?) -> Decision {
+        if isDebugAllowed { return .goOn }
         guard let checkout else { return .warn }
         // <scratch>/<triple>/debug/LoadGen
         let scratch = URL(fileURLWithPath: executable).deletingLastPathComponent().deletingLastPathComponent()
@@ -29,10 +29,8 @@ package enum ReleaseBuild {
     package static func enter(arguments: [String], isDebugAllowed: Bool) throws(LoadGenError) {
         guard RunEnvironment.isDebugBuild else { return }
         let executable = try LoadGenError.wrapping(PackageCheckout.runningExecutable())
-        let checkout = PackageCheckout.containing(executable: executable)?.folder
-        switch decide(
-            isDebug: true, isDebugAllowed: isDebugAllowed, executable: executable, checkout: checkout)
-        {
+        let checkout = PackageCheckout.containing(executable: executable)
+        switch decide(isDebugAllowed: isDebugAllowed, executable: executable, checkout: checkout) {
         case .goOn:
             StandardError.write("debug build: the numbers mean nothing and the run is marked invalid\n")
         case .warn:

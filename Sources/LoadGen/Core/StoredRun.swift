@@ -34,10 +34,7 @@ package enum StoredRun {
 
     /// Reads a stored result, also one that an editor or a shell has saved with a byte order mark or as UTF-16.
     package static func text(of file: String) throws(LoadGenError) -> String {
-        do throws(InputError) {
-            return String(decoding: try TextFile.read(file, bytesMax: bytesMax), as: UTF8.self)
-        } catch {
-            throw .usage(error.description)
-        }
+        let bytes = try LoadGenError.wrapping(TextFile.read(file, bytesMax: bytesMax)) { .usage("\($0)") }
+        return String(decoding: bytes, as: UTF8.self)
     }
 }

@@ -33,6 +33,11 @@ extension CheckerVerdict {
     /// The summary with the first example.
     var detail: String { line + (examples.first.map { "; first: \($0)" } ?? "") }
 
+    /// A verdict that had too little to judge fails too, but not as a data error.
+    func check(_ name: String, isJudged: Bool, note: String = "") -> Check {
+        Check(name, passed: isClean && isJudged, detail: detail + note, isAboutData: isJudged || !isClean)
+    }
+
     /// The example is no autoclosure, because Swift 6.3's optimiser crashes on one in `KeyTimelines`.
     mutating func note(_ anomaly: Anomaly, _ example: String) {
         if anomalies[anomaly] ?? 0 < 3 { tally.examples.append("\(anomaly.rawValue): \(example)") }

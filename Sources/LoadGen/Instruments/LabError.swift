@@ -13,7 +13,7 @@ public struct LabError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 
     /// A failed system call on `subject`, with errno's text.
-    public init(_ call: String, _ subject: String, errno code: Int32, remedy: String = "") {
-        description = "\(call) \(subject): \(String(cString: strerror(code)))" + (remedy.isEmpty ? "" : "; \(remedy)")
+    public init(_ call: String, _ subject: String, errno code: Int32) {
+        description = "\(call) \(subject): \(String(cString: strerror(code)))"
     }
 }

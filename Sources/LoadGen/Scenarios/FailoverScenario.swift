@@ -176,18 +176,15 @@ struct FailoverScenario {
 
     /// Waits until writes due after `since` are acknowledged at 95 % of the offered rate over a span of `seconds`.
     private func waitForService(since: UInt64, seconds: Double) throws(LoadGenError) {
-        let deadline = since + UInt64((plan.recoverySeconds + seconds) * 1e9)
         let span = UInt64(seconds * 1e9)
-        while MonotonicClock.now() < deadline {
-            try Interruption.check()
-            try cluster.checkAlive()
+        let passed = MonotonicClock.seconds(from: since, to: MonotonicClock.now())
+        let isServing = try cluster.wait(seconds: max(0, plan.recoverySeconds + seconds - passed), every: 0.005) {
             let now = MonotonicClock.now()
-            if now >= since + span {
-                let recent = writes.control.acknowledgements(since: now - span).count { $0.due >= since }
-                if Double(recent) >= plan.writesPerSecond * seconds * FailoverScenario.restoredShare { return }
-            }
-            MonotonicClock.sleep(seconds: 0.005)
+            guard now >= since + span else { return false }
+            let recent = writes.control.acknowledgements(since: now - span).count { $0.due >= since }
+            return Double(recent) >= plan.writesPerSecond * seconds * FailoverScenario.restoredShare
         }
+        if isServing { return }
         guard hasStruck else { throw tooSlow }
         throw LoadGenError.cluster(
             "writes did not come back to \(NumberText.rate(plan.writesPerSecond))/s within "

@@ -58,10 +58,10 @@ final class HistoryRecorder: Sendable {
             let key = nextKey(number)
             // One change in eight removes the key.
             switch (random.below(16), number < Self.registers) {
-            case (0..<8, true): await read(client, key)
-            case (0..<8, false): await readCounter(client, key)
-            case (8, _): await remove(client, key)
-            case (_, true): await write(client, key)
+            case (0..<8, let isRegister): await read(client, key, isRegister: isRegister)
+            // A deletion is a write of 0 (absent), because the reply does not say whether the key existed.
+            case (8, _): await write(client, key, 0)
+            case (_, true): await write(client, key, nextValue())
             case (_, false): await increment(client, key, by: Int64(random.below(9)) - 3)
             }
             try? await Task.sleep(for: Self.pause)
@@ -76,25 +76,21 @@ final class HistoryRecorder: Sendable {
         return "\(prefix)-\(epoch)-\(number)"
     }
 
-    private func read(_ client: StrataClient, _ key: String) async {
-        let start = MonotonicClock.now()
-        do throws(ClientError) {
-            let value = try await client.get(Array(key.utf8))
-            // Map a non-numeric value to one that no write can explain.
-            let seen = value.map { UInt64(String(decoding: $0, as: UTF8.self)) ?? .max } ?? 0
-            record(key, .read(seen), start, end: MonotonicClock.now())
-        } catch {
-            // A read without an answer tells nothing.
+    private func nextValue() -> UInt64 {
+        state.withLock { state in
+            state.writes += 1
+            return state.writes
         }
     }
 
-    private func readCounter(_ client: StrataClient, _ key: String) async {
+    private func read(_ client: StrataClient, _ key: String, isRegister: Bool) async {
         let start = MonotonicClock.now()
         do throws(ClientError) {
-            let value = try await client.get(Array(key.utf8))
-            // Map a non-numeric value to one that no sum of increments can explain.
-            let seen = value.map { Int64(String(decoding: $0, as: UTF8.self)) ?? .min }
-            record(key, .readNumber(seen), start, end: MonotonicClock.now())
+            let text = try await client.get(Array(key.utf8)).map { String(decoding: $0, as: UTF8.self) }
+            // Map a non-numeric value to one that no write and no sum of increments can explain.
+            let action: KeyOperation.Action =
+                isRegister ? .read(text.map { UInt64($0) ?? .max } ?? 0) : .readNumber(text.map { Int64($0) ?? .min })
+            record(key, action, start, end: MonotonicClock.now())
         } catch {
             // A read without an answer tells nothing.
         }
@@ -110,25 +106,15 @@ final class HistoryRecorder: Sendable {
         }
     }
 
-    /// Records a deletion as a write of 0 (absent), because the reply does not say whether the key existed.
-    private func remove(_ client: StrataClient, _ key: String) async {
+    /// - Parameter value: 0 deletes the key.
+    private func write(_ client: StrataClient, _ key: String, _ value: UInt64) async {
         let start = MonotonicClock.now()
         do throws(ClientError) {
-            try await client.delete(Array(key.utf8))
-            record(key, .write(0), start, end: MonotonicClock.now())
-        } catch {
-            record(key, .write(0), start, end: nil, Self.outcome(of: error))
-        }
-    }
-
-    private func write(_ client: StrataClient, _ key: String) async {
-        let value = state.withLock { state in
-            state.writes += 1
-            return state.writes
-        }
-        let start = MonotonicClock.now()
-        do throws(ClientError) {
-            try await client.put(Array(key.utf8), Array(String(value).utf8))
+            if value == 0 {
+                try await client.delete(Array(key.utf8))
+            } else {
+                try await client.put(Array(key.utf8), Array(String(value).utf8))
+            }
             record(key, .write(value), start, end: MonotonicClock.now())
         } catch {
             record(key, .write(value), start, end: nil, Self.outcome(of: error))

@@ -103,28 +103,17 @@ package struct ReadFindings: Sendable {
         _ key: UInt32, _ reply: Reply, _ ledger: KeyValueLedger, _ codec: KeyValueCodec, since before: UInt32? = nil,
         expiry: UInt64 = .max
     ) -> Completion {
+        let (isPresent, version): (Bool, UInt32?)
         switch reply {
-        case .value(let value): judge(key, isPresent: true, codec.version(of: key, in: value), ledger, codec, before)
-        case .missing where min(expiry, ledger.expiry(of: key)) <= MonotonicClock.now(): checked += 1
-        case .missing: judge(key, isPresent: false, nil, ledger, codec, before)
+        case .value(let value): (isPresent, version) = (true, codec.version(of: key, in: value))
+        case .missing: (isPresent, version) = (false, nil)
         default: return .mismatch
         }
-        return .done
-    }
-
-    private mutating func judge(
-        _ key: UInt32, isPresent: Bool, _ version: UInt32?, _ ledger: KeyValueLedger, _ codec: KeyValueCodec,
-        _ before: UInt32?
-    ) {
         checked += 1
-        let finding =
-            before.map { ledger.judge(key, present: isPresent, version: version, since: $0) }
-            ?? ledger.judge(key, present: isPresent, version: version)
-        switch finding {
-        case .expected:
-            return
-        case .unknownApplied:
-            unknownApplied += 1
+        if !isPresent, min(expiry, ledger.expiry(of: key)) <= MonotonicClock.now() { return .done }
+        switch ledger.judge(key, present: isPresent, version: version, since: before) {
+        case .expected: break
+        case .unknownApplied: unknownApplied += 1
         case .lost:
             lost += 1
             let promised = before ?? ledger.acknowledgedVersion(key)
@@ -133,13 +122,14 @@ package struct ReadFindings: Sendable {
             corrupt += 1
             note("key \(codec.keyText(key)): found \(text(isPresent, version)), which was never written or was refused")
         }
+        return .done
     }
 
     private func text(_ isPresent: Bool, _ version: UInt32?) -> String {
         isPresent ? version.map { "version \($0)" } ?? "other bytes" : "nothing"
     }
 
-    private mutating func note(_ example: String) {
+    mutating func note(_ example: String) {
         if examples.count < VerificationResult.examplesMax { examples.append(example) }
     }
 }

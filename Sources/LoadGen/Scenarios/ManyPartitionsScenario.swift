@@ -1,27 +1,20 @@
 // Measures many partitions on a few nodes: their idle cost, the time to elect new leaders after one node is killed, and
 // the time to accept records after all nodes restart. Runs on the main thread, which starts and stops the nodes.
 import Base
-package import LabCluster
+import LabCluster
 import LabKit
-package import LoadCore
+import LoadCore
 import StrataClient
 
-package struct ManyPartitionsPlan: Sendable {
-    package var endpoints: [String]
+struct ManyPartitionsPlan: Sendable {
+    var endpoints: [String]
     var topic: String
-    package var partitions: UInt32
+    var partitions: UInt32
     /// How long the processor time of idle nodes is measured.
-    package var idleSeconds: Double
-
-    package init(endpoints: [String], topic: String, partitions: UInt32, idleSeconds: Double) {
-        self.endpoints = endpoints
-        self.topic = topic
-        self.partitions = partitions
-        self.idleSeconds = idleSeconds
-    }
+    var idleSeconds: Double
 }
 
-package struct ManyPartitionsOutcome: Sendable {
+struct ManyPartitionsOutcome: Sendable {
     /// The time from the topic's creation until each partition has accepted a record.
     var creationSeconds = 0.0
     /// The busiest idle node's processor use, as a fraction of a core.
@@ -33,7 +26,7 @@ package struct ManyPartitionsOutcome: Sendable {
     /// The time from the kill until the other nodes agree on a new leader of each group.
     var replacedSeconds = 0.0
     /// The time from the start of the processes until each partition has accepted a record.
-    package var startSeconds = 0.0
+    var startSeconds = 0.0
 }
 
 /// The numbers of a node's groups, from its metrics.
@@ -50,10 +43,9 @@ struct GroupCounts: Hashable {
         guard counts.count == 4 else { return nil }
         return GroupCounts(groups: counts[0], led: counts[1], leaderless: counts[2], awake: counts[3])
     }
-
 }
 
-package struct ManyPartitionsScenario {
+struct ManyPartitionsScenario {
     private let plan: ManyPartitionsPlan
     private let cluster: EmbeddedCluster
 
@@ -61,12 +53,12 @@ package struct ManyPartitionsScenario {
     private static let settleSeconds = 60.0
     private static let takeoverSeconds = 20.0
 
-    package init(_ plan: ManyPartitionsPlan, cluster: EmbeddedCluster) {
+    init(_ plan: ManyPartitionsPlan, cluster: EmbeddedCluster) {
         self.plan = plan
         self.cluster = cluster
     }
 
-    package func run(progress: Progress) throws(LoadGenError) -> ManyPartitionsOutcome {
+    func run(progress: Progress) throws(LoadGenError) -> ManyPartitionsOutcome {
         var outcome = ManyPartitionsOutcome()
         progress.say("creating \(plan.partitions) partitions")
         outcome.creationSeconds = try create()
@@ -92,7 +84,7 @@ package struct ManyPartitionsScenario {
 
     /// Creates the topic.
     /// - Returns: seconds until each partition had taken a record.
-    package func create() throws(LoadGenError) -> Double {
+    func create() throws(LoadGenError) -> Double {
         let plan = plan
         let created = MonotonicClock.now()
         try Blocking.run {
@@ -136,22 +128,19 @@ package struct ManyPartitionsScenario {
     // MARK: nodes
 
     /// Waits until all groups are idle and leaders are balanced.
-    package func waitUntilQuiet() throws(LoadGenError) {
-        let deadline = MonotonicClock.now() + UInt64(Self.settleSeconds * 1e9)
-        while MonotonicClock.now() < deadline {
-            try Interruption.check()
-            try cluster.checkAlive()
+    func waitUntilQuiet() throws(LoadGenError) {
+        let isQuiet = try cluster.wait(seconds: Self.settleSeconds, every: 0.25) {
             let counts = cluster.nodes.map { GroupCounts.ask($0.probe) }
             let led = counts.compactMap { $0?.led }
             let isSpread = (led.max() ?? 0) - (led.min() ?? 0) <= max(Int(plan.partitions) / 10, 2)
-            if isSpread, counts.allSatisfy({ $0?.awake == 0 && $0?.leaderless == 0 }) { return }
-            MonotonicClock.sleep(seconds: 0.25)
+            return isSpread && counts.allSatisfy { $0?.awake == 0 && $0?.leaderless == 0 }
         }
+        if isQuiet { return }
         throw LoadGenError.cluster("the nodes did not become idle with balanced leaders\n" + cluster.logTails())
     }
 
     /// Measures each idle node's processor use, as a fraction of a core.
-    package func idleShares() throws(LoadGenError) -> [Double] {
+    func idleShares() throws(LoadGenError) -> [Double] {
         // A log is sealed after one idle second; don't measure that.
         MonotonicClock.sleep(seconds: min(2, plan.idleSeconds))
         func usage() -> [ProcessUsage?] {

@@ -61,14 +61,10 @@ final class RecordLogWorkload: Sendable {
         self.topic = topic
         self.seed = seed
         self.deleteRetentionMilliseconds = deleteRetentionMilliseconds
-        let (producers, consumers) = (Self.requestTimeouts.count, Reader.allCases.count)
-        let compacted = deleteRetentionMilliseconds.map {
-            LogChecker(
-                partitions: Self.partitions, producers: producers, consumers: consumers, deleteRetentionMilliseconds: $0
-            )
-        }
         checker = Mutex(
-            compacted ?? LogChecker(partitions: Self.partitions, producers: producers, consumers: consumers))
+            LogChecker(
+                partitions: Self.partitions, producers: Self.requestTimeouts.count, consumers: Reader.allCases.count,
+                deleteRetentionMilliseconds: deleteRetentionMilliseconds))
         let recordsPerPause = Double(Self.requestTimeouts.count * Self.recordsPerBurst)
         pause = .seconds(max(Self.pauseSeconds, seconds * recordsPerPause / Double(LogChecker.recordsMax)))
     }

@@ -1,6 +1,5 @@
 // Keys and values in db_bench's format. The random sequences differ from db_bench's.
 import Base
-import LabKit
 
 /// One thread's key: an 8-byte big-endian number, padded with '0'.
 struct StorageKeys {

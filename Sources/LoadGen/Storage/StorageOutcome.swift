@@ -32,12 +32,12 @@ struct StorageOutcome: Sendable {
     /// The same fields as db_bench 7's, so that one parser reads both. MB are 2^20 bytes there.
     var line: String {
         let micros = tallies.reduce(0) { $0 + $1.seconds } * 1e6 / Double(max(operations, 1))
-        let padding = String(repeating: " ", count: max(0, 12 - verb.rawValue.count))
-        var text = "\(verb.rawValue)\(padding) : \(Self.padded(NumberText.fixed(micros, 3), 11)) micros/op "
-        text += "\(UInt64(rate)) ops/sec \(NumberText.fixed(seconds, 3)) seconds \(operations) operations;"
-        if bytes > 0 {
-            text += " \(Self.padded(NumberText.fixed(Double(bytes) / Self.mebibyte / seconds, 1), 6)) MB/s"
+        func number(_ value: Double, _ digits: Int, width: Int) -> String {
+            TextTable.pad(NumberText.fixed(value, digits), width, right: true)
         }
+        var text = "\(TextTable.pad(verb.rawValue, 12)) : \(number(micros, 3, width: 11)) micros/op "
+        text += "\(UInt64(rate)) ops/sec \(NumberText.fixed(seconds, 3)) seconds \(operations) operations;"
+        if bytes > 0 { text += " \(number(Double(bytes) / Self.mebibyte / seconds, 1, width: 6)) MB/s" }
         if ["get", "seek"].contains(verb.operation) { text += " (\(found) of \(operations) found)" }
         return text
     }
@@ -122,9 +122,5 @@ struct StorageOutcome: Sendable {
         }
         gauge("loadgen_storage_found", "Reads and seeks that found their key.") { Double($0.found) }
         return text.text
-    }
-
-    private static func padded(_ text: String, _ width: Int) -> String {
-        String(repeating: " ", count: max(0, width - text.count)) + text
     }
 }

@@ -154,10 +154,7 @@ final class StorageSubject: Sendable {
     var isOrdered: Bool { tree != nil }
 
     /// Writes the store's files back and asks the kernel to forget their pages.
-    func dropPageCache() {
-        let files = FileManager.default.enumerator(atPath: folder)
-        while let name = files?.nextObject() as? String { PageCache.evict(file: folder + "/" + name, syncing: true) }
-    }
+    func dropPageCache() { PageCache.evict(below: folder, syncing: true) }
 
     /// The two kinds of store have different folders, so that one is never opened as the other.
     private static func name(hasLog: Bool) -> String { hasLog ? "standalone" : "store" }

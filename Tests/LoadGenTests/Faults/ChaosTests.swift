@@ -22,7 +22,7 @@ import Testing
 
     @Test func everyFaultComesInTheFirstRound() {
         var schedule = ChaosSchedule(seed: 11)
-        let faults = Set(ChaosSchedule.steps.map { _ in schedule.next().fault })
+        let faults = Set(ChaosSchedule.kinds.map { _ in schedule.next().fault })
         #expect(faults == Set(ChaosFault.allCases))
     }
 

@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test func everyKindOfFaultHasABound() {
-        for step in ChaosSchedule.steps {
+        for step in ChaosSchedule.kinds {
             let bound = UnavailabilityBound.of(step.fault, step.target)
             #expect(bound.seconds >= UnavailabilityBound.undisturbedSeconds, "\(step)")
             #expect(bound.seconds <= UnavailabilityBound.adaptSeconds, "\(step)")
@@ -141,7 +141,7 @@ import Testing
         after[0][1] += 1 << 20
         after[1][0] += 10_000
         after[0][2] += UInt64(sent)
-        let catchUp = CatchUpTraffic(to: 2, bytes: before).catchUp(after)
+        let catchUp = CatchUpTraffic(node: 2, before: before).catchUp(after)
         #expect(catchUp.sentBytes == UInt64(sent))
         #expect(catchUp.lackedBytes == 1 << 20 + 10_000)
         #expect(catchUp.isExceeded == !isFine)
@@ -160,7 +160,7 @@ import Testing
         let none = [[UInt64]](repeating: [UInt64](repeating: 0, count: 5), count: 5)
         var after = none
         for follower in 1...4 { after[0][follower] = 3000 }
-        let catchUp = CatchUpTraffic(to: 4, bytes: none).catchUp(after)
+        let catchUp = CatchUpTraffic(node: 4, before: none).catchUp(after)
         #expect(catchUp.sentBytes == 3000 && catchUp.lackedBytes == 3000)
     }
 

@@ -4,8 +4,8 @@ import LabKit
 
 /// Counts the bytes sent between the nodes since this value was created.
 struct CatchUpTraffic: Sendable {
-    private let before: [[UInt64]]
-    private let node: Int
+    let node: Int
+    let before: [[UInt64]]
 
     /// A node may receive up to 1.5 times the bytes that it missed.
     static let shareMax = 1.5
@@ -13,12 +13,6 @@ struct CatchUpTraffic: Sendable {
     static let slackBytes: UInt64 = 1 << 20
     /// Sending goes on for a moment after a node has caught up.
     static let settleSeconds = 1.0
-
-    /// Begins to count.
-    init(to node: Int, bytes: [[UInt64]]) {
-        self.node = node
-        before = bytes
-    }
 
     /// Returns the bytes sent to the node so far and an estimate of the bytes that it missed.
     ///

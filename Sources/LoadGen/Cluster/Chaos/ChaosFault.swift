@@ -43,12 +43,7 @@ package enum ChaosFault: String, Hashable, Sendable, CaseIterable {
     case replace
 
     /// Whether the fault delays, loses or closes traffic. Only the proxy network can do that.
-    var needsProxy: Bool {
-        switch self {
-        case .slowLinks, .lossyLinks, .resets, .partitionClosed: true
-        default: false
-        }
-    }
+    var needsProxy: Bool { [.slowLinks, .lossyLinks, .resets, .partitionClosed].contains(self) }
 
     /// Needs servers whose wall clock can be set.
     package var needsFalseClock: Bool { self == .clockBack || self == .clockForth }

@@ -21,13 +21,14 @@ package struct ChaosStep: Hashable, Sendable {
 
 /// An endless plan. Each round holds every step of the chosen faults once, in an order of its own.
 struct ChaosSchedule: Sendable {
-    private typealias Kind = (fault: ChaosFault, target: ChaosTarget)
+    typealias Kind = (fault: ChaosFault, target: ChaosTarget)
 
     private var random: SeededRandom
     private var round: [Kind] = []
     private let faults: Set<ChaosFault>
 
-    private static let kinds: [Kind] = [
+    /// Every kind of step that there is.
+    static let kinds: [Kind] = [
         (.kill, .leader), (.kill, .follower), (.kill, .majority), (.kill, .all), (.graceful, .leader),
         (.pause, .leader), (.pause, .follower), (.pause, .majority),
         (.partition, .leader), (.partition, .follower), (.partitionIn, .leader),
@@ -38,9 +39,6 @@ struct ChaosSchedule: Sendable {
         (.diskStall, .leader), (.diskFull, .leader), (.diskFull, .follower), (.diskLow, .all), (.bitFlip, .follower),
         (.replace, .leader), (.replace, .follower),
     ]
-
-    /// Every kind of step that there is.
-    static var steps: [(fault: ChaosFault, target: ChaosTarget)] { kinds }
 
     /// - Parameter faults: the faults to include. A subset gives the same sequence without the other faults.
     init(seed: UInt64, faults: Set<ChaosFault> = Set(ChaosFault.allCases)) {

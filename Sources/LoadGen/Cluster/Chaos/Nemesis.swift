@@ -44,8 +44,7 @@ package struct Nemesis {
 
     /// Returns the subset of `faults` that `cluster` supports.
     package static func possible(_ faults: Set<ChaosFault>, on cluster: EmbeddedCluster) -> Set<ChaosFault> {
-        var isProxied = false
-        if case .proxy = cluster.network { isProxied = true }
+        let isProxied = if case .proxy = cluster.network { true } else { false }
         return faults.filter { fault in
             (isProxied || !fault.needsProxy) && (cluster.hasFalseClocks || !fault.needsFalseClock)
         }
@@ -100,7 +99,7 @@ package struct Nemesis {
         guard step.fault == .pause, step.target == .follower, case .proxy(let proxy) = cluster.network else {
             return nil
         }
-        return CatchUpTraffic(to: victims[0], bytes: proxy.bytesSent)
+        return CatchUpTraffic(node: victims[0], before: proxy.bytesSent)
     }
 
     private func finish(_ traffic: CatchUpTraffic) throws(LoadGenError) -> ChaosResult.CatchUp? {
@@ -265,11 +264,6 @@ package struct Nemesis {
     }
 
     func hold(_ seconds: Double) throws(LoadGenError) {
-        let end = MonotonicClock.now() + UInt64(seconds * 1e9)
-        while MonotonicClock.now() < end {
-            try Interruption.check()
-            try cluster.checkAlive()
-            MonotonicClock.sleep(seconds: 0.01)
-        }
+        _ = try cluster.wait(seconds: seconds, every: 0.01) { false }
     }
 }

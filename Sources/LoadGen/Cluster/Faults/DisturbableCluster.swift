@@ -28,6 +28,19 @@ package protocol DisturbableCluster {
 }
 
 extension DisturbableCluster {
+    /// Polls until `isMet`. Throws at an interruption, or when a member has ended.
+    /// - Returns: false if the condition was not met within `seconds`.
+    package func wait(seconds: Double, every pause: Double, until isMet: () -> Bool) throws(LoadGenError) -> Bool {
+        let deadline = MonotonicClock.now() + UInt64(seconds * 1e9)
+        while MonotonicClock.now() < deadline {
+            try Interruption.check()
+            try checkAlive()
+            if isMet() { return true }
+            MonotonicClock.sleep(seconds: pause)
+        }
+        return false
+    }
+
     /// The member that leads the keys now, as the members themselves see it: the newest term wins.
     package func leader(answerSeconds: Double = 0.5) -> (index: Int, report: NodeReport)? {
         var best: (index: Int, report: NodeReport)?
@@ -42,15 +55,11 @@ extension DisturbableCluster {
     /// - Returns: seconds waited; nil when it did not get there in time.
     package func waitUntilCaughtUp(_ index: Int, seconds: Double) throws(LoadGenError) -> Double? {
         let start = MonotonicClock.now()
-        while MonotonicClock.seconds(from: start, to: MonotonicClock.now()) < seconds {
-            try Interruption.check()
-            try checkAlive()
-            if let target = leader()?.report.commitIndex, let own = probes[index].status(), own.commitIndex >= target {
-                return MonotonicClock.seconds(from: start, to: MonotonicClock.now())
-            }
-            MonotonicClock.sleep(seconds: 0.01)
+        let hasCaughtUp = try wait(seconds: seconds, every: 0.01) {
+            guard let target = leader()?.report.commitIndex, let own = probes[index].status() else { return false }
+            return own.commitIndex >= target
         }
-        return nil
+        return hasCaughtUp ? MonotonicClock.seconds(from: start, to: MonotonicClock.now()) : nil
     }
 
     /// Asks the key-value leader to transfer leadership, trying the other members in turn.

@@ -27,7 +27,7 @@ package final class FaultProxy: Sendable {
 
     private let shared: Mutex<Shared>
     private let wakeUp: Int32
-    private let hasEnded = Atomic<Bool>(false)
+    private let end = Occurrence()
     /// The rules without a fault.
     private let healthy: [[LinkRules]]
     private let bytes: LinkBytes
@@ -60,7 +60,7 @@ package final class FaultProxy: Sendable {
             var loop = ProxyLoop(links, listeners: sockets, waking: waking, seed: seed, bytes: bytes)
             while loop.step({ self.current }) {}
             loop.close()
-            hasEnded.store(true, ordering: .releasing)
+            end.happen()
         }
     }
 
@@ -87,10 +87,7 @@ package final class FaultProxy: Sendable {
     func stop() {
         shared.withLock { $0.isStopping = true }
         wake()
-        let deadline = MonotonicClock.now() + 2_000_000_000
-        while !hasEnded.load(ordering: .acquiring), MonotonicClock.now() < deadline {
-            MonotonicClock.sleep(seconds: 0.001)
-        }
+        _ = end.wait(seconds: 2)
         close(wakeUp)
     }
 

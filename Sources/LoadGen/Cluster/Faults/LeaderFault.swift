@@ -22,23 +22,13 @@ package enum LeaderFault: String, Hashable, Sendable, CaseIterable {
     /// The node's disk completes no more writes or syncs, and reports no error.
     case diskStall = "disk-stall"
 
-    package var needsPartitions: Bool {
-        switch self {
-        case .partition, .partitionIn, .partitionOut: true
-        case .kill, .pause, .graceful, .rollingRestart, .transfer, .diskStall: false
-        }
-    }
+    package var needsPartitions: Bool { [.partition, .partitionIn, .partitionOut].contains(self) }
 
     /// The values of the servers' `--fault` that this fault needs.
     package var diskFaults: [String] { self == .diskStall ? ["disk-control"] : [] }
 
     /// Whether the node keeps running and answering during the fault.
-    package var leavesNodeTalking: Bool {
-        switch self {
-        case .kill, .pause, .graceful, .rollingRestart: false
-        case .partition, .partitionIn, .partitionOut, .transfer, .diskStall: true
-        }
-    }
+    package var leavesNodeTalking: Bool { needsPartitions || self == .transfer || self == .diskStall }
 
     /// The node that is hit, in the words of a report.
     package var victim: String { self == .rollingRestart ? "each node in turn" : "the leader" }

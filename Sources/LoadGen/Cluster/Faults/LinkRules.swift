@@ -1,6 +1,5 @@
 // The fault rules and byte counters of the links between nodes.
 import Base
-import LabKit
 import Synchronization
 
 /// How a link is cut.

@@ -3,7 +3,6 @@ import Base
 import LabKit
 import LabScenarios
 import LoadCore
-import Synchronization
 
 extension SelfTest {
     /// Everything that is due in the first fifth of each second is answered together at the end of that fifth.

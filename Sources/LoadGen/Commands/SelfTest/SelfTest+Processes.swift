@@ -4,6 +4,7 @@ import Base
 import Foundation
 import Glibc
 import LabCluster
+import LabComparison
 import LabKit
 import LabScenarios
 import LoadCore
@@ -79,15 +80,8 @@ extension SelfTest {
     }
 
     private static func start(_ arguments: [String]) throws(LoadGenError) -> ChildProcess {
-        do {
-            return try ChildProcess(
-                executable: try PackageCheckout.runningExecutable(), arguments: arguments + ["--debug-ok"],
-                logPath: "child.log")
-        } catch let error as LoadGenError {
-            throw error
-        } catch {
-            throw .failed("\(error)")
-        }
+        try ChildProcess(
+            executable: ComparisonStage.executable(), arguments: arguments + ["--debug-ok"], logPath: "child.log")
     }
 
     private static func wait(

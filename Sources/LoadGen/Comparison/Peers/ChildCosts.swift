@@ -1,5 +1,4 @@
 // The resource usage of a child process, sampled from /proc while it runs and once more before it is reaped.
-import Base
 import Glibc
 import LabKit
 import LoadCore

@@ -22,10 +22,8 @@ final class PeerServers {
     /// Each process gets two ports: one for clients and one for its peers.
     private init(folder: String, nodes: Int, seed: UInt64) throws(LoadGenError) {
         self.folder = folder
-        var addresses: [SocketAddress] = []
-        for port in try FreePorts.find(nodes * 2, seed: seed) {
-            addresses.append(try SocketAddress(host: "127.0.0.1", port: port))
-        }
+        let ports = try FreePorts.find(nodes * 2, seed: seed)
+        let addresses = try ports.map { port throws(LoadGenError) in try SocketAddress(host: "127.0.0.1", port: port) }
         clients = Array(addresses[..<nodes])
         peers = Array(addresses[nodes...])
         address = clients[0]

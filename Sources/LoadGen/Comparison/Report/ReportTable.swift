@@ -1,4 +1,5 @@
 // A table of plain text, as HTML, as Markdown and for a terminal.
+import Base
 import LabKit
 
 struct ReportTable {
@@ -41,9 +42,7 @@ struct ReportTable {
             let cells = zip(row, widths).map { TerminalLines.wrapped($0, to: $1) }
             return (0..<(cells.map(\.count).max() ?? 0)).map { line in
                 let padded = cells.enumerated().map { column, lines in
-                    let text = line < lines.count ? lines[line] : ""
-                    let padding = String(repeating: " ", count: widths[column] - text.count)
-                    return numbers.contains(column) ? padding + text : text + padding
+                    TextTable.pad(lines.dropFirst(line).first ?? "", widths[column], right: numbers.contains(column))
                 }
                 return padded.joined(separator: Self.gap).replacing(/\s+$/, with: "") + "\n"
             }

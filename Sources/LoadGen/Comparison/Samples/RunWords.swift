@@ -50,5 +50,4 @@ struct RunWords {
         }
         if !serverWords.isEmpty { options.append(.serverFlags(serverWords)) }
     }
-
 }

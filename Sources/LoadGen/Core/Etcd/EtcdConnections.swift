@@ -86,7 +86,6 @@ final class EtcdConnections: EtcdChannel {
     private var sessions: [GRPCSession]
     /// For each connection, the open calls by stream.
     private var calls: [[Int: (tag: Int, isUnary: Bool)]]
-    private var output: [UInt8] = []
     /// Nil without credentials.
     private var token: String?
 
@@ -185,9 +184,7 @@ final class EtcdConnections: EtcdChannel {
     }
 
     private func send(_ slot: Int) throws {
-        sessions[slot].drain(into: &output)
-        connections[slot].write(output)
-        output.removeAll(keepingCapacity: true)
+        sessions[slot].drain(to: connections[slot])
         // Send even without new bytes: a TLS handshake may have bytes of its own to send.
         guard connections.send(slot) else { throw broken(slot) }
     }

@@ -266,6 +266,18 @@ package struct KafkaDriver: BatchClient {
         return true
     }
 
+    /// A request that appends one batch to one partition.
+    static func produce(_ batch: [UInt8], to topic: String, _ partition: UInt32, acks: Int16) -> ProduceRequest {
+        var request = ProduceRequest()
+        (request.acks, request.timeoutMs) = (acks, timeoutMs)
+        request.topics = [ProduceRequest.Topic()]
+        request.topics[0].name = topic
+        request.topics[0].partitions = [ProduceRequest.Partition()]
+        request.topics[0].partitions[0].index = Int32(clamping: partition)
+        request.topics[0].partitions[0].records = batch
+        return request
+    }
+
     private static func fetch(_ topic: String, _ offsets: [UInt32: Int64], follows: Bool) -> FetchRequest {
         var request = FetchRequest()
         request.minBytes = 1

@@ -32,14 +32,7 @@ struct KafkaProducer: BatchProducer {
     }
 
     func enqueue(_ batch: [UInt8], id: UInt64) {
-        var request = ProduceRequest()
-        request.acks = acks
-        request.timeoutMs = KafkaDriver.timeoutMs
-        request.topics = [ProduceRequest.Topic()]
-        request.topics[0].name = topic
-        request.topics[0].partitions = [ProduceRequest.Partition()]
-        request.topics[0].partitions[0].index = Int32(clamping: partition)
-        request.topics[0].partitions[0].records = batch
+        let request = KafkaDriver.produce(batch, to: topic, partition, acks: acks)
         queue.continuation.yield(Batch(id: id, request: request, deadline: .now + .milliseconds(KafkaDriver.timeoutMs)))
     }
 

@@ -59,14 +59,9 @@ package final class KafkaSequencedProducer {
         leaders[Int(partition)].sequence = (sequence &+ Int32(batch.count)) & .max
         let producer = RecordBatch.Producer(
             id: identity.producerID, epoch: identity.producerEpoch, baseSequence: sequence)
-        var request = ProduceRequest()
-        (request.transactionalID, request.acks, request.timeoutMs) = (transactionalID, -1, KafkaDriver.timeoutMs)
-        request.topics = [ProduceRequest.Topic()]
-        request.topics[0].name = topic
-        request.topics[0].partitions = [ProduceRequest.Partition()]
-        request.topics[0].partitions[0].index = Int32(partition)
-        request.topics[0].partitions[0].records = batch.encoded(
-            producer: producer, codec: .none, isTransactional: transactionalID != nil)
+        let records = batch.encoded(producer: producer, codec: .none, isTransactional: transactionalID != nil)
+        var request = KafkaDriver.produce(records, to: topic, partition, acks: -1)
+        request.transactionalID = transactionalID
         let answer = try connection.send(request)
         return {
             let found = try await answer.get().topics.first?.partitions.first

@@ -1,5 +1,6 @@
 // Records for each partition which batch was acknowledged at which offset, and which batches have an unknown outcome.
 // Batches that follow each other share one entry, so its memory grows with the failures of a run, not with its length.
+import Base
 
 /// The acknowledged batches of one partition.
 package struct IngestLedger: Sendable {
@@ -65,14 +66,7 @@ package struct IngestLedger: Sendable {
     }
 
     /// The place of the first stretch that begins after `batch`.
-    private func place(after batch: UInt64) -> Int {
-        var (low, high) = (0, stretches.count)
-        while low < high {
-            let middle = (low + high) / 2
-            if stretches[middle].batches.lowerBound <= batch { low = middle + 1 } else { high = middle }
-        }
-        return low
-    }
+    private func place(after batch: UInt64) -> Int { stretches.partitioningIndex { $0.batches.lowerBound > batch } }
 
     /// Wrong batches of one kind: their number, and the first few.
     package struct Findings: Hashable, Sendable {

@@ -100,26 +100,18 @@ package struct KeyValueLedger: Sendable {
         case corrupt
     }
 
-    /// Judges a read that began after every write had ended.
+    /// Judges a read.
     /// - Parameters:
     ///   - present: whether the key was found.
     ///   - version: the version that the value turned out to be; nil if it is not a value of this key.
-    package func judge(_ key: UInt32, present: Bool, version: UInt32?) -> Finding {
-        let promised = acknowledgedVersion(key)
+    ///   - before: the key's acknowledged version when the read began; nil if every write had ended by then.
+    package func judge(_ key: UInt32, present: Bool, version: UInt32?, since before: UInt32? = nil) -> Finding {
+        let promised = before ?? acknowledgedVersion(key)
         guard present else { return promised <= deletion(of: key) ? .expected : .lost }
         guard let version, version > 0, version <= issued[Int(key - keys.lowerBound)] else { return .corrupt }
-        if version >= promised, version <= max(promised, contended[key] ?? 0) { return .expected }
+        if version >= promised, before != nil || version <= max(promised, contended[key] ?? 0) { return .expected }
         if unknown[key]?.contains(version) == true { return .unknownApplied }
         return version < promised ? .lost : .corrupt
-    }
-
-    /// Judges a read that ran concurrently with writes.
-    /// - Parameter promised: the key's acknowledged version when the read began.
-    package func judge(_ key: UInt32, present: Bool, version: UInt32?, since promised: UInt32) -> Finding {
-        guard present else { return promised <= deletion(of: key) ? .expected : .lost }
-        guard let version, version > 0, version <= issued[Int(key - keys.lowerBound)] else { return .corrupt }
-        if version >= promised { return .expected }
-        return unknown[key]?.contains(version) == true ? .unknownApplied : .lost
     }
 
     /// Every key that was acknowledged or may have been written.

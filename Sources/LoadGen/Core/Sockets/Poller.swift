@@ -1,7 +1,5 @@
 // Waits for many sockets with pselect(2), whose timeout is finer than a millisecond. Each wait scans all slots.
-import Base
 import Glibc
-import LabKit
 
 /// Owned by one thread. Slots are numbered from 0; a slot without a socket is skipped.
 package struct Poller: ~Copyable {

@@ -65,8 +65,6 @@ final class ClientWire: Wire {
         strata = try ClusterAccess.current.connect(endpoints, options: options)
     }
 
-    func now() -> UInt64 { MonotonicClock.now() }
-
     func send(_ request: Request, of client: Int, isRetry: Bool) throws {
         let perform: @Sendable (StrataClient) async throws(ClientError) -> Outcome
         switch request {

@@ -16,7 +16,6 @@ package final class GRPCDialect: Dialect {
 
     private let isEtcd: Bool
     private var session: GRPCSession = GRPCSession(answerBytesMax: RESPParser.bulkBytesMax)
-    private var output: [UInt8] = []
     /// The open calls, by stream.
     private var calls: [Int: (client: Int, expects: Expectation)] = [:]
 
@@ -66,11 +65,7 @@ package final class GRPCDialect: Dialect {
         }
     }
 
-    func drain(to connection: Connection) {
-        session.drain(into: &output)
-        connection.write(output)
-        output.removeAll(keepingCapacity: true)
-    }
+    func drain(to connection: Connection) { session.drain(to: connection) }
 
     func receive(_ bytes: UnsafeRawBufferPointer, answer: (Int, Reply) -> Void) throws -> Int {
         try session.receive(bytes) { stream, received in
@@ -103,7 +98,6 @@ package final class GRPCDialect: Dialect {
 /// Records to partition 0 of a topic, on one `ProduceStream` of Strata. Those that are due together share a request.
 final class ProduceStreamDialect: Dialect {
     private var session: GRPCSession = GRPCSession()
-    private var output: [UInt8] = []
     private var stream: Int?
     /// The next request, and the clients whose records it holds.
     private var next: Strata_V1_ProduceRequest = Strata_V1_ProduceRequest()
@@ -131,9 +125,7 @@ final class ProduceStreamDialect: Dialect {
             next.records.removeAll(keepingCapacity: true)
             clients = []
         }
-        session.drain(into: &output)
-        connection.write(output)
-        output.removeAll(keepingCapacity: true)
+        session.drain(to: connection)
     }
 
     func receive(_ bytes: UnsafeRawBufferPointer, answer: (Int, Reply) -> Void) throws -> Int {

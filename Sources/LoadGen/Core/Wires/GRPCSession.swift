@@ -95,8 +95,8 @@ struct GRPCSession {
         waiting.append((stream, bytes[...]))
     }
 
-    /// Appends the frames that the server's windows allow.
-    mutating func drain(into bytes: inout [UInt8]) {
+    /// Writes the frames that the server's windows allow.
+    mutating func drain(to connection: Connection) {
         var done = 0
         while done < waiting.count, let stream = streams[waiting[done].stream] {
             let (id, rest) = waiting[done]
@@ -109,7 +109,7 @@ struct GRPCSession {
             if isLast { done += 1 } else { waiting[done].bytes = rest.dropFirst(count) }
         }
         waiting.removeFirst(done)
-        bytes.append(contentsOf: output)
+        connection.write(output)
         output.removeAll(keepingCapacity: true)
     }
 

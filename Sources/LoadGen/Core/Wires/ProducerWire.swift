@@ -80,8 +80,6 @@ package final class ProducerWire: Wire {
         Task { await tasks.produce(stream, to: topic, at: endpoints) }
     }
 
-    package func now() -> UInt64 { MonotonicClock.now() }
-
     package func send(_ request: Request, of client: Int, isRetry: Bool) throws {
         guard case .append(let value) = request else { throw LoadGenError.usage("a producer takes only records") }
         due.append((Ticket(client: client, number: awaited[client]), OutgoingRecord(value: Array(value))))

@@ -125,17 +125,8 @@ enum RESPParser {
     }
 
     private static func errorKind(_ line: UnsafeRawBufferPointer) -> RESPReply.Kind {
-        if starts(line, with: "TRYAGAIN") || starts(line, with: "LOADING") { return .tryAgain }
-        if starts(line, with: "UNKNOWN") { return .unknown }
+        if line.starts(with: "TRYAGAIN".utf8) || line.starts(with: "LOADING".utf8) { return .tryAgain }
+        if line.starts(with: "UNKNOWN".utf8) { return .unknown }
         return .error
-    }
-
-    private static func starts(_ line: UnsafeRawBufferPointer, with word: StaticString) -> Bool {
-        let count = word.utf8CodeUnitCount
-        guard line.count >= count else { return false }
-        for index in 0..<count where line[index] != word.utf8Start[index] {
-            return false
-        }
-        return true
     }
 }

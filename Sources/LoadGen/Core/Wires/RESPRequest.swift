@@ -3,21 +3,17 @@
 /// Writes commands as RESP arrays.
 package struct RESPRequest {
     private let buffer: UnsafeMutableRawBufferPointer
-    package private(set) var byteCount = 0
+    private var byteCount = 0
 
     /// The most bytes of framing that a command of five arguments needs, in addition to the arguments.
     package static let overheadBytes = 96
-
-    package init(into buffer: UnsafeMutableRawBufferPointer) {
-        self.buffer = buffer
-    }
 
     /// `SET key value [EX seconds]`
     static func set(
         _ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer, expirySeconds: Int = 0,
         into buffer: UnsafeMutableRawBufferPointer
     ) -> Int {
-        var request = RESPRequest(into: buffer)
+        var request = RESPRequest(buffer: buffer)
         request.text(expirySeconds > 0 ? "*5\r\n$3\r\nSET\r\n" : "*3\r\n$3\r\nSET\r\n")
         request.bulk(key)
         request.bulk(value)
@@ -31,7 +27,7 @@ package struct RESPRequest {
 
     /// `GET key`
     static func get(_ key: UnsafeRawBufferPointer, into buffer: UnsafeMutableRawBufferPointer) -> Int {
-        var request = RESPRequest(into: buffer)
+        var request = RESPRequest(buffer: buffer)
         request.text("*2\r\n$3\r\nGET\r\n")
         request.bulk(key)
         return request.byteCount
@@ -42,7 +38,7 @@ package struct RESPRequest {
     static func delete(
         _ keys: UnsafeRawBufferPointer, of keyBytes: Int, into buffer: UnsafeMutableRawBufferPointer
     ) -> Int {
-        var request = RESPRequest(into: buffer)
+        var request = RESPRequest(buffer: buffer)
         request.text("*")
         request.number(keys.count / keyBytes + 1)
         request.text("\r\n$3\r\nDEL\r\n")
@@ -56,7 +52,7 @@ package struct RESPRequest {
     static func append(
         _ record: UnsafeRawBufferPointer, to stream: UnsafeRawBufferPointer, into buffer: UnsafeMutableRawBufferPointer
     ) -> Int {
-        var request = RESPRequest(into: buffer)
+        var request = RESPRequest(buffer: buffer)
         request.text("*5\r\n$4\r\nXADD\r\n")
         request.bulk(stream)
         request.text("$1\r\n*\r\n$1\r\nv\r\n")

@@ -122,8 +122,6 @@ package final class TaskWire: Wire {
         return (result, steps.parts ?? LoopTally(window: result.all.window, isPaced: false))
     }
 
-    package func now() -> UInt64 { MonotonicClock.now() }
-
     package func send(_ request: Request, of client: Int, isRetry: Bool) {
         states[client] = states[client] == .idle ? .running : .behind
         if states[client] == .running { gate.wake(client) }

@@ -73,8 +73,6 @@ package final class TopicWire: Wire {
         self.tasks = tasks
     }
 
-    package func now() -> UInt64 { MonotonicClock.now() }
-
     package func send(_ request: Request, of client: Int, isRetry: Bool) throws {
         guard case .produce(let log, let number, let batch) = request else {
             throw LoadGenError.usage("a topic takes only batches of records")

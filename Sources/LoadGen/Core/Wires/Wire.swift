@@ -1,4 +1,5 @@
 // How a load's requests reach the servers.
+import Base
 
 /// Carries the requests of one thread's clients, and tells the time in nanoseconds, always above zero.
 package protocol Wire: AnyObject {
@@ -24,6 +25,7 @@ extension Wire {
     package var hasCapacity: Bool { true }
     package var unconnected: Int { 0 }
     package var problem: String? { nil }
+    package func now() -> UInt64 { MonotonicClock.now() }
     package func close() {}
 }
 

@@ -20,14 +20,6 @@ public struct DiskFloor: Codable, Hashable, Sendable {
     /// The size of each write.
     public static let writeBytes = 4096
 
-    /// Creates a floor from measured times.
-    public init(writes: Int, minimumSeconds: Double, p50Seconds: Double, p99Seconds: Double) {
-        self.writes = writes
-        self.minimumSeconds = minimumSeconds
-        self.p50Seconds = p50Seconds
-        self.p99Seconds = p99Seconds
-    }
-
     /// Times `writes` writes to a temporary file in `folder`. On a fast disk, 200 take about 30 ms.
     public static func probe(folder: String, writes: Int = 200) throws(LabError) -> DiskFloor {
         precondition(writes > 0, "a probe needs at least one write")

@@ -17,21 +17,13 @@ package struct WindowNoise: Codable, Hashable, Sendable {
     /// A message for each earlier window of this figure that was disturbed and measured again.
     package var discarded: [String]?
 
-    package init(
-        otherLoad: Double? = nil, steal: Double? = nil, memoryStall: Double? = nil, slowdown: Double? = nil,
-        diskStall: Double? = nil, throttled: Double? = nil
-    ) {
-        (self.otherLoad, self.steal, self.memoryStall) = (otherLoad, steal, memoryStall)
-        (self.slowdown, self.diskStall, self.throttled) = (slowdown, diskStall, throttled)
-    }
-
     /// The worst of each kind, for a figure that rests on several windows; nil without any.
     package static func worst(of all: [WindowNoise]) -> WindowNoise? {
         guard !all.isEmpty else { return nil }
         var worst = WindowNoise(
             otherLoad: all.compactMap(\.otherLoad).max(), steal: all.compactMap(\.steal).max(),
             memoryStall: all.compactMap(\.memoryStall).max(), slowdown: all.compactMap(\.slowdown).max(),
-            diskStall: all.compactMap(\.diskStall).max(), throttled: all.compactMap(\.throttled).max())
+            throttled: all.compactMap(\.throttled).max(), diskStall: all.compactMap(\.diskStall).max())
         worst.isDeviceUnknown = all.max { $0.diskStall ?? 0 < $1.diskStall ?? 0 }?.isDeviceUnknown
         worst.discarded = all.lazy.compactMap(\.discarded).first
         return worst

@@ -1,11 +1,8 @@
 // Has the kernel write its dirty pages before a measurement, and not during it. A build leaves gigabytes of them.
 import Base
 internal import Glibc
-internal import Synchronization
 
-package final class Writeback: Sendable {
-    private let isDone: Atomic<Bool> = Atomic(false)
-
+package enum Writeback {
     /// The disk writes fewer bytes than these too quickly to disturb a window.
     private static let bytesMin: Double = 32 * 1_048_576
     /// After this time the measurement begins anyway, and its checks tell whether it was disturbed.
@@ -31,16 +28,11 @@ package final class Writeback: Sendable {
     /// - Returns: whether `work` has ended.
     @discardableResult
     static func wait(seconds: Double, isInterrupted: () -> Bool, for work: @escaping @Sendable () -> Void) -> Bool {
-        let (task, began) = (Writeback(), MonotonicClock.now())
-        WorkerThread(name: "writeback") {
-            work()
-            task.isDone.store(true, ordering: .releasing)
-        }
-        while !task.isDone.load(ordering: .acquiring) {
-            guard !isInterrupted(), MonotonicClock.seconds(from: began, to: MonotonicClock.now()) < seconds else {
+        let (thread, began) = (WorkerThread(name: "writeback", work), MonotonicClock.now())
+        while !thread.join(seconds: 0.01) {
+            if isInterrupted() || MonotonicClock.seconds(from: began, to: MonotonicClock.now()) >= seconds {
                 return false
             }
-            MonotonicClock.sleep(seconds: 0.01)
         }
         return true
     }

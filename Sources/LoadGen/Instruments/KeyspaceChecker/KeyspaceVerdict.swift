@@ -43,10 +43,5 @@ package struct KeyspaceVerdict: CheckerVerdict, Hashable, Sendable {
     }
 
     /// The verdict as a check of the run. It also fails if nothing was written or watched, but not as a data error.
-    package var check: Check {
-        let isJudged = commits > 0 && events > 0
-        return Check(
-            "keyspace_consistent", passed: isClean && isJudged, detail: detail, isAboutData: isJudged || !isClean)
-    }
-
+    package var check: Check { check("keyspace_consistent", isJudged: commits > 0 && events > 0) }
 }

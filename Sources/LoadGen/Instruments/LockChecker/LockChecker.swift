@@ -32,10 +32,6 @@ package struct LockChecker {
         return checker.verdict
     }
 
-    private init(leaseNanoseconds: UInt64) {
-        self.leaseNanoseconds = leaseNanoseconds
-    }
-
     /// Whether the holding can't have ended yet. Only recorded grants and renewals of its lease count.
     private func lasts(_ holding: LockHolding, at time: UInt64) -> Bool {
         let end: UInt64 = (holding.renewed ?? holding.requested) + leaseNanoseconds

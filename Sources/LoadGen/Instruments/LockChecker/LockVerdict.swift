@@ -38,5 +38,4 @@ package struct LockVerdict: CheckerVerdict, Hashable, Sendable {
         Check(
             "fencing_tokens_rise", passed: isClean && isConclusive, detail: detail, isAboutData: isConclusive)
     }
-
 }

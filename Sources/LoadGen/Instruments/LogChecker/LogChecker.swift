@@ -119,21 +119,18 @@ public struct LogChecker: Sendable {
     private var now: UInt64 = 0
 
     /// Creates an empty checker. Partitions, producers and consumers are numbered from 0.
-    public init(partitions: Int, producers: Int, consumers: Int) {
+    /// - Parameter deleteRetentionMilliseconds: the `delete.retention.ms` of a compacted topic. Every send then needs
+    ///   its update, and ``advanceClock(to:)`` must tell the time before each read and seek.
+    public init(partitions: Int, producers: Int, consumers: Int, deleteRetentionMilliseconds: UInt64? = nil) {
+        let compaction = deleteRetentionMilliseconds.map {
+            Compaction(
+                keys: CompactedKeys(readers: consumers, deleteRetentionMilliseconds: $0),
+                updates: Array(repeating: [], count: producers))
+        }
         let partition = Partition(
-            sends: Array(repeating: [], count: producers), positions: Array(repeating: 0, count: consumers))
+            sends: Array(repeating: [], count: producers), positions: Array(repeating: 0, count: consumers),
+            compaction: compaction)
         self.partitions = Array(repeating: partition, count: partitions)
-    }
-
-    /// Creates an empty checker for a compacted topic. Every send needs its update, and ``advanceClock(to:)`` must tell
-    /// the time before each read and seek.
-    /// - Parameter deleteRetentionMilliseconds: the topic's `delete.retention.ms`.
-    package init(partitions: Int, producers: Int, consumers: Int, deleteRetentionMilliseconds: UInt64) {
-        self.init(partitions: partitions, producers: producers, consumers: consumers)
-        let compaction = Compaction(
-            keys: CompactedKeys(readers: consumers, deleteRetentionMilliseconds: deleteRetentionMilliseconds),
-            updates: Array(repeating: [], count: producers))
-        for index in self.partitions.indices { self.partitions[index].compaction = compaction }
     }
 
     /// Sets the time of the events that follow, in nanoseconds of a monotonic clock.
@@ -145,10 +142,8 @@ public struct LogChecker: Sendable {
     // MARK: producers
 
     /// A record is about to be sent. Its sequence must be the next one of its producer and partition.
-    public mutating func send(_ value: Value, to partition: Int) { send(value, nil, to: partition) }
-
-    /// The same with the record's key, which a compacted topic needs and other topics ignore.
-    package mutating func send(_ value: Value, _ update: CompactedKeys.Update?, to partition: Int) {
+    /// - Parameter update: the record's key, which a compacted topic needs and other topics ignore.
+    package mutating func send(_ value: Value, _ update: CompactedKeys.Update? = nil, to partition: Int) {
         let producer = Int(value.producer)
         precondition(update != nil || partitions[partition].compaction == nil, "compacted records have keys")
         precondition(value.sequence == partitions[partition].sends[producer].count, "sequences have no gaps")
@@ -192,7 +187,7 @@ public struct LogChecker: Sendable {
     public mutating func read(
         _ value: Value, at offset: UInt64, in partition: Int, by consumer: Int, highWatermark: UInt64
     ) {
-        found.countRead()
+        found.reads += 1
         let expected = partitions[partition].positions[consumer]
         partitions[partition].positions[consumer] = offset &+ 1
         if offset > expected {
@@ -289,12 +284,13 @@ extension LogChecker {
                 checksum: send.checksum)
             let place = "\(number)/\(send.offset)"
             let isPastEnd = end.map { send.offset >= $0 } ?? false
-            verdict.countSend(send.fate == .open ? nil : send.fate == .acknowledged, isStored: send.isRead)
             switch send.fate {
             case .refused:
+                verdict.sends.error += 1
                 if send.isRead { verdict.note(.unexplained, "\(place): \(value.name) was refused, but is stored") }
                 continue
             case .acknowledged:
+                verdict.sends.ok += 1
                 let there = partition.value(at: send.offset)
                 if isPastEnd || there != value && !send.isRead && (there != nil || end != nil) {
                     verdict.note(.lost, "\(place): \(value.name) was acknowledged there and is gone")
@@ -302,7 +298,9 @@ extension LogChecker {
                     verdict.note(.inconsistentOffset, "\(place): \(value.name) was acknowledged there, read elsewhere")
                 }
             case .open:
+                verdict.sends.unknown += 1
                 guard send.isRead else { continue }
+                verdict.unknownStored += 1
                 if isPastEnd { verdict.note(.lost, "\(place): \(value.name) was read there and is gone") }
             }
             // A record of unknown outcome may land after its successors, but never before an acknowledged predecessor.

@@ -24,11 +24,11 @@ public struct LogVerdict: CheckerVerdict, Hashable, Sendable {
 
     package var tally: AnomalyTally<Anomaly> = AnomalyTally()
     /// Acknowledged, refused and unknown records.
-    public private(set) var sends = OperationCounts()
+    public internal(set) var sends = OperationCounts()
     /// The number of records of unknown outcome that were found in the log.
-    public private(set) var unknownStored: UInt64 = 0
+    public internal(set) var unknownStored: UInt64 = 0
     /// Records that consumers got, each as often as it was read.
-    public private(set) var reads: UInt64 = 0
+    public internal(set) var reads: UInt64 = 0
 
     /// Creates an empty verdict.
     public init() {}
@@ -41,22 +41,5 @@ public struct LogVerdict: CheckerVerdict, Hashable, Sendable {
     }
 
     /// The verdict as a check of the run. It also fails if nothing was acknowledged or read, but not as a data error.
-    public var check: Check {
-        let isJudged = sends.ok > 0 && reads > 0
-        return Check(
-            "record_log_consistent", passed: isClean && isJudged, detail: detail, isAboutData: isJudged || !isClean)
-    }
-
-    mutating func countRead() { reads += 1 }
-
-    /// - Parameter isAcknowledged: nil when the outcome is unknown.
-    mutating func countSend(_ isAcknowledged: Bool?, isStored: Bool) {
-        switch isAcknowledged {
-        case true?: sends.ok += 1
-        case false?: sends.error += 1
-        case nil:
-            sends.unknown += 1
-            if isStored { unknownStored += 1 }
-        }
-    }
+    public var check: Check { check("record_log_consistent", isJudged: sends.ok > 0 && reads > 0) }
 }

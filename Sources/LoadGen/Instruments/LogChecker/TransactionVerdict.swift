@@ -41,10 +41,7 @@ package struct TransactionVerdict: CheckerVerdict, Hashable, Sendable {
     /// The verdict as a check of the run. It also fails if nothing was committed or no reader finished, but not as a
     /// data error.
     package var check: Check {
-        let isJudged = outcomes[.committed] != nil && finishedReaders > 0
-        let detail = detail + (finishedReaders == 0 ? "; no reader reached the end" : "")
-        return Check(
-            "transactions_atomic", passed: isClean && isJudged, detail: detail, isAboutData: isJudged || !isClean)
+        let note = finishedReaders == 0 ? "; no reader reached the end" : ""
+        return check("transactions_atomic", isJudged: outcomes[.committed] != nil && finishedReaders > 0, note: note)
     }
-
 }

@@ -80,15 +80,6 @@ public struct LatencyHistogram: Sendable {
         smallest = Swift.min(smallest, other.smallest)
     }
 
-    /// Removes all values.
-    public mutating func reset() {
-        histogram.reset()
-        count = 0
-        sum = 0
-        maximum = 0
-        smallest = .max
-    }
-
     /// The value that a fraction `quantile` of all values does not exceed, in nanoseconds; 1 is the exact maximum.
     public func value(at quantile: Double) -> UInt64 {
         precondition((0...1).contains(quantile), "a quantile lies between 0 and 1")
@@ -105,21 +96,11 @@ public struct LatencyHistogram: Sendable {
     /// How many values are at or below each of `bounds` (nanoseconds, rising).
     /// - Complexity: O(buckets) over all bounds together.
     public func cumulativeCounts(at bounds: [UInt64]) -> [UInt64] {
-        var counts: [UInt64] = []
-        counts.reserveCapacity(bounds.count)
+        var rest = recorded[...]
         var running: UInt64 = 0
-        var next = 0
-        for step in histogram.recordedValues() {
-            while next < bounds.count, step.value > bounds[next] {
-                counts.append(running)
-                next += 1
-            }
-            if next == bounds.count { break }
-            running = step.totalCountToThisValue
+        return bounds.map { bound in
+            while let next = rest.first, next.nanoseconds <= bound { running += rest.removeFirst().count }
+            return running
         }
-        while counts.count < bounds.count {
-            counts.append(running)
-        }
-        return counts
     }
 }

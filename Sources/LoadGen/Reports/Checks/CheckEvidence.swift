@@ -38,8 +38,6 @@ package struct RowEvidence: Sendable {
 
     /// Whether each operation was acknowledged only after a sync.
     package var isDurable: Bool { durability?.hasSuffix("fsync") == true && row.counts.ok > 0 }
-
-    var latency: LatencySummary? { row.response ?? row.service }
 }
 
 /// The facts about a run after its load has ended.

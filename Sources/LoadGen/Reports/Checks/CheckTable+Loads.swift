@@ -53,7 +53,7 @@ extension CheckTable {
     /// At a low rate, long gaps between arrivals are no stall.
     static func stall(_ evidence: RowEvidence) -> CheckFinding? {
         let row = evidence.row
-        guard let stall = evidence.stallSeconds ?? row.stallSeconds, let longest = evidence.latency?.maximum,
+        guard let stall = evidence.stallSeconds ?? row.stallSeconds, let longest = evidence.row.latency?.maximum,
             stall > max(stallShareMax * row.windowSeconds, stallSecondsMin), stall < 2 * longest
         else { return nil }
         return warning(
@@ -104,7 +104,7 @@ extension CheckTable {
             return skipped("above_disk_floor", "LoadGen can't probe the servers' disk")
         }
         // Too few writes have no median, but even their longest must have waited for a sync.
-        guard let latency = evidence.latency, latency.count > 0 else { return nil }
+        guard let latency = evidence.row.latency, latency.count > 0 else { return nil }
         let median = latency.value(at: 0.5) ?? latency.maximum
         let detail =
             "\(evidence.row.scenario) p50 \(NumberText.milliseconds(median)) ms, fastest fdatasync "

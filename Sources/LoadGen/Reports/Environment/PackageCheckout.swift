@@ -3,19 +3,16 @@
 internal import Foundation
 
 /// A checkout of the package, found from one of its build products.
-public struct PackageCheckout: Hashable, Sendable {
-    /// The absolute path of the package.
-    public var folder: String
-
+public enum PackageCheckout {
     static let levelsMax = 12
 
     /// Walks up from `executable` to the nearest folder that holds a `Package.swift`. Symbolic links are resolved
     /// first.
-    public static func containing(executable: String) -> PackageCheckout? {
+    public static func containing(executable: String) -> String? {
         var folder = URL(fileURLWithPath: executable).resolvingSymlinksInPath().deletingLastPathComponent()
         for _ in 0..<levelsMax {
             if FileManager.default.fileExists(atPath: folder.appendingPathComponent("Package.swift").path) {
-                return PackageCheckout(folder: folder.path)
+                return folder.path
             }
             let parent = folder.deletingLastPathComponent()
             if parent.path == folder.path { break }

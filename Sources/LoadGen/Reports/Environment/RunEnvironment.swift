@@ -89,7 +89,7 @@ public struct RunEnvironment: Codable, Hashable, Sendable {
         let executable = executable ?? (try? PackageCheckout.runningExecutable())
         return capture(
             dataFolder: dataFolder ?? FileManager.default.currentDirectoryPath,
-            checkout: executable.flatMap { PackageCheckout.containing(executable: $0)?.folder })
+            checkout: executable.flatMap { PackageCheckout.containing(executable: $0) })
     }
 
     /// As ``capture(dataFolder:checkout:built:)``, but starts no process: Swift and the branch stay unknown.

@@ -15,8 +15,6 @@ public struct Scale: Hashable, Sendable {
         case count
         /// Seconds as µs, ms or s, whichever reads best.
         case duration
-        /// Seconds without a unit suffix.
-        case seconds
         /// A plain number, such as 0.5 or 2.
         case ratio
     }
@@ -102,7 +100,7 @@ public struct Scale: Hashable, Sendable {
     /// Formats the label of a tick.
     public static func label(_ value: Double, _ unit: Unit) -> String {
         switch unit {
-        case .seconds, .ratio: return short(value)
+        case .ratio: return short(value)
         case .count:
             let size = abs(value)
             if size >= 0.999e6 { return short(value / 1e6) + " M" }

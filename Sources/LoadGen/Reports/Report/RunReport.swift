@@ -162,17 +162,13 @@ public struct RunIdentity: Codable, Hashable, Sendable {
         [
             ("host", host), ("backend", backend), ("allocator", allocator), ("durability", durability),
             ("topology", topology), ("engine", engine), ("transport", transport),
-        ] + (fault.map { [("fault", $0)] } ?? []) + securityLabels
+        ] + [("fault", fault), ("security", security)].compactMap { name, value in value.map { (name, $0) } }
     }
 
     /// The labels of metrics. `fault` becomes `disk_fault`, because failover and chaos samples have their own `fault`.
     package var metricLabels: [(name: String, value: String)] {
         labels.map { $0.name == "fault" ? ("disk_fault", $0.value) : $0 }
             + [("load", load), ("name", name)].compactMap { name, value in value.map { (name, $0) } }
-    }
-
-    private var securityLabels: [(name: String, value: String)] {
-        security.map { [("security", $0)] } ?? []
     }
 }
 

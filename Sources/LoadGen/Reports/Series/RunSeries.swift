@@ -117,7 +117,11 @@ public struct ScenarioPoint: Codable, Hashable, Sendable {
         ok = counts.ok
         error = counts.error
         unknown = counts.unknown
-        set(latencies)
+        guard latencies.count > 0 else { return }
+        p50Seconds = Double(latencies.value(at: 0.5)) / 1e9
+        p99Seconds = Double(latencies.value(at: 0.99)) / 1e9
+        maximumSeconds = Double(latencies.maximum) / 1e9
+        histogram = latencies.encoded
     }
 
     /// The end of the interval.
@@ -129,14 +133,6 @@ public struct ScenarioPoint: Codable, Hashable, Sendable {
     public var latencies: LatencyHistogram? {
         guard let histogram else { return nil }
         return try? LatencyHistogram(encoded: histogram)
-    }
-
-    private mutating func set(_ latencies: LatencyHistogram) {
-        guard latencies.count > 0 else { return }
-        p50Seconds = Double(latencies.value(at: 0.5)) / 1e9
-        p99Seconds = Double(latencies.value(at: 0.99)) / 1e9
-        maximumSeconds = Double(latencies.maximum) / 1e9
-        histogram = latencies.encoded
     }
 
     /// Both as one interval; percentiles come from the merged histogram.

@@ -25,15 +25,8 @@ extension RunSeries {
     }
 
     /// Checks the rates of closed and open loops for drift, unless they are meant to change.
-    /// - Parameters:
-    ///   - scenarios: the measured scenarios.
-    ///   - warmupSeconds: the time to ignore at the start of each scenario.
+    /// - Parameter rows: the measured scenarios, each with the seconds to ignore at its start.
     /// - Returns: nil if no such scenario has enough intervals and a median rate above zero.
-    public func steadyRate(of scenarios: [ScenarioResult], after warmupSeconds: Double) -> Check? {
-        steadyRate(of: scenarios.map { ($0, warmupSeconds) })
-    }
-
-    /// - Parameter rows: each with its own warm-up.
     func steadyRate(of rows: [(ScenarioResult, Double)]) -> Check? {
         var drifts: [(scenario: String, share: Double, isSteady: Bool)] = []
         for (row, warmupSeconds) in rows where row.loop != .inProcess {

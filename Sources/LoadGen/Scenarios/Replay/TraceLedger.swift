@@ -115,8 +115,7 @@ struct TraceLedger {
 
     /// A trace's keys may be private, and reports are passed on. So a key is named by its hash.
     private mutating func note(_ read: TraceOperation, _ text: String) {
-        guard findings.examples.count < VerificationResult.examplesMax else { return }
-        findings.examples.append("the trace's key with hash \(String(read.hash, radix: 16)): \(text)")
+        findings.note("the trace's key with hash \(String(read.hash, radix: 16)): \(text)")
     }
 }
 

@@ -147,7 +147,7 @@ struct DiskBench {
     /// Formats `randread : 12.3 micros/op 81234 ops/sec …; key=value …`, as db_bench does.
     private func line(_ tally: Tally, _ choice: IOBackend) -> String {
         let rate = tally.rate
-        let name = command.pattern.rawValue + String(repeating: " ", count: 10 - command.pattern.rawValue.count)
+        let name = TextTable.pad(command.pattern.rawValue, 10)
         var text = "\(name) : \(NumberText.fixed(1e6 / max(rate, 1e-9), 3)) micros/op \(UInt64(rate)) ops/sec "
         text += "\(NumberText.fixed(tally.seconds, 3)) seconds \(tally.operations) operations; "
         text += "io=\(choice.kind.rawValue) direct=\(command.direct) depth=\(command.depth) block=\(command.blockSize)"

@@ -20,20 +20,16 @@ package struct ClockShift {
         libraryPath = folder + "/libclockshift.so"
         shiftPath = "\(folder)/\(name).clock-shift"
         if access(libraryPath, R_OK) != 0 { try Self.compile(to: libraryPath, in: folder) }
-        do {
-            try Data(count: MemoryLayout<Int64>.size).write(to: URL(fileURLWithPath: shiftPath))
-        } catch {
-            throw LoadGenError.failed("can't write \(shiftPath): \(error)")
-        }
+        try Self.write(Data(count: MemoryLayout<Int64>.size), to: shiftPath)
+    }
+
+    private static func write(_ data: Data, to path: String) throws(LoadGenError) {
+        try LoadGenError.wrapping(data.write(to: URL(fileURLWithPath: path))) { .failed("can't write \(path): \($0)") }
     }
 
     private static func compile(to path: String, in folder: String) throws(LoadGenError) {
         let source = folder + "/clock-shift.c"
-        do {
-            try Data(EmbeddedFiles.clockShift.utf8).write(to: URL(fileURLWithPath: source))
-        } catch {
-            throw LoadGenError.failed("can't write \(source): \(error)")
-        }
+        try write(Data(EmbeddedFiles.clockShift.utf8), to: source)
         let line = ["cc", "-shared", "-fPIC", "-O1", "-o", path, source, "-ldl"]
         guard let output = CommandCapture.run(line, deadlineSeconds: 60), output.status == 0 else {
             throw LoadGenError.failed("'\(line.joined(separator: " "))' failed: shifting a clock needs a C compiler")
