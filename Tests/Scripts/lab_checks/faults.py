@@ -20,6 +20,8 @@ def run(part: Part) -> None:
     with part.cluster(3, tls="off") as cluster:
         for step in (refusals, followers, lost_threshold, different_loads, failing_generator, killed_leader):
             part.step(step, cluster)
+        if part.is_full:
+            part.step(killed_generator, cluster)
 
 
 @contextlib.contextmanager
@@ -102,6 +104,14 @@ def failing_generator(part: Part, cluster: Cluster) -> None:
             part.check("with its reason", "no.such" in generator.report["failure"], generator.report["failure"])
     keys = cluster.nodes[0].call("GET", "/get?key=loadgen-meeting-faults").json()
     part.check("the meeting is cleared", not keys["found"], keys)
+
+
+def killed_generator(part: Part, cluster: Cluster) -> None:
+    with team(part, cluster, *[f"{LOAD} --duration 1000"] * 2) as (killed, survivor):
+        wait("the load", lambda: killed.counted_live('scenario="kv_a"'))
+        killed.process.kill()
+        part.check("a killed generator ends the others", survivor.wait() == 1, survivor.output[-400:])
+        part.check("and is named", "has given no sign" in survivor.report["failure"], survivor.report["failure"])
 
 
 def killed_leader(part: Part, cluster: Cluster) -> None:

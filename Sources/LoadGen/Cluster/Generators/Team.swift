@@ -24,6 +24,8 @@ package final class Team: Sendable {
     private let hasSeenEnd: Atomic<Bool> = Atomic(false)
     /// True once this generator has left. A heartbeat holds the lock, so none comes after that.
     private let hasLeft: Mutex<Bool> = Mutex(false)
+    /// The last heartbeat that was read of each other generator, and when it was read first.
+    private let signs: Mutex<[Int: (heartbeat: Data, time: UInt64)]> = Mutex([:])
 
     /// How long the others wait for a generator to come, and for the heartbeat of one that has come.
     private static let arrivalSeconds: Double = 300
@@ -31,7 +33,7 @@ package final class Team: Sendable {
     private static let pauseSeconds: Double = 0.005
 
     /// Joins a meeting. ``leave()`` must follow.
-    /// - Parameter recorder: has this generator's live figures. That of the first generator gets the others'.
+    /// - Parameter recorder: has this generator's live figures. It gets the others' too.
     package init(_ point: GeneratorMeetingPoint, on board: Board, recorder: SeriesRecorder) throws(LoadGenError) {
         (place, count, self.board, self.recorder) = (try board.arrive() - 1, point.generators, board, recorder)
         guard place < count else {
@@ -45,6 +47,20 @@ package final class Team: Sendable {
 
     /// Whether a generator has asked all to stop their loads.
     package var isEnding: Bool { hasSeenEnd.load(ordering: .relaxed) }
+
+    /// Throws if a generator has stopped its heartbeat, as when it was killed.
+    package func checkAlive() throws(LoadGenError) {
+        if let other = (0..<count).first(where: isSilent) { throw silence(of: other, for: Self.silenceSeconds) }
+    }
+
+    private func isSilent(_ other: Int) -> Bool {
+        guard let time = signs.withLock({ $0[other]?.time }) else { return false }
+        return MonotonicClock.seconds(from: time, to: MonotonicClock.now()) >= Self.silenceSeconds
+    }
+
+    private func silence(of other: Int, for seconds: Double) -> LoadGenError {
+        .cluster("generator \(other) of \(count) has given no sign for \(NumberText.fixed(seconds, 0)) s")
+    }
 
     /// If the request is lost, the others run to their planned end.
     package func endLoads() { try? board.put("end", Data([1])) }
@@ -77,12 +93,12 @@ package final class Team: Sendable {
     private func wait(
         for entry: String, of other: Int, marked mark: Data, _ check: () throws(LoadGenError) -> Void
     ) throws(LoadGenError) -> Data {
-        var last: (heartbeat: Data?, time: UInt64) = (nil, MonotonicClock.now())
+        var last: (heartbeat: Data?, time: UInt64) = signs.withLock { $0[other] } ?? (nil, MonotonicClock.now())
         while true {
             // Ask first whether to give up: the entry may have come just before the reason for that.
             let reason = Result { () throws(LoadGenError) in
                 try check()
-                guard entry == "last" || !Interruption.isRequested && board.get("\(other)-last") == nil else {
+                guard entry == "last" || !Interruption.isRequested && !isEnding && board.get("\(other)-last") == nil else {
                     throw .interrupted
                 }
             }
@@ -91,9 +107,7 @@ package final class Team: Sendable {
             let now = MonotonicClock.now()
             if let heartbeat = board.get("\(other)-live"), heartbeat != last.heartbeat { last = (heartbeat, now) }
             let limit = last.heartbeat == nil ? Self.arrivalSeconds : Self.silenceSeconds
-            guard MonotonicClock.seconds(from: last.time, to: now) < limit else {
-                throw .cluster("generator \(other) of \(count) has given no sign for \(NumberText.fixed(limit, 0)) s")
-            }
+            guard MonotonicClock.seconds(from: last.time, to: now) < limit else { throw silence(of: other, for: limit) }
             MonotonicClock.sleep(seconds: Self.pauseSeconds)
         }
     }
@@ -107,14 +121,18 @@ package final class Team: Sendable {
             // The others bear with missing heartbeats, as during a fault.
             try? board.put("\(place)-live", JSONEncoder().encode(own))
             if board.get("end") != nil { hasSeenEnd.store(true, ordering: .relaxed) }
-            for other in 1..<count where place == 0 {
-                guard let posted = board.get("\(other)-live"),
-                    let heartbeat = try? JSONDecoder().decode(Heartbeat.self, from: posted)
-                else { continue }
-                recorder.note(heartbeat.loads, ofGenerator: heartbeat.generator)
-            }
+            // Among many generators, only the first reads all heartbeats each time.
+            let isDue = place == 0 || Int(own.time / 1_000_000_000).isMultiple(of: count / 4 + 1)
+            for other in 0..<count where isDue && other != place { note(board.get("\(other)-live"), of: other) }
             return true
         }
+    }
+
+    /// While the board can't be read, a generator's silence is unknown.
+    private func note(_ posted: Data?, of other: Int) {
+        signs.withLock { if $0[other]?.heartbeat != posted { $0[other] = posted.map { ($0, MonotonicClock.now()) } } }
+        guard let posted, let heartbeat = try? JSONDecoder().decode(Heartbeat.self, from: posted) else { return }
+        recorder.note(heartbeat.loads, ofGenerator: heartbeat.generator)
     }
 
     /// The first generator clears the board once the others have read it.
@@ -123,7 +141,7 @@ package final class Team: Sendable {
         defer { if case .keys(let client, _) = board { try? Blocking.run { await client.close() } } }
         guard place == 0 else { return try board.put("\(place)-left", Data([1])) }
         let deadline = MonotonicClock.now() + UInt64(Self.silenceSeconds * 1e9)
-        for other in 1..<count where board.get("\(other)-last") != nil {
+        for other in 1..<count where board.get("\(other)-live") != nil && !isSilent(other) {
             while board.get("\(other)-left") == nil, MonotonicClock.now() < deadline {
                 MonotonicClock.sleep(seconds: Self.pauseSeconds)
             }

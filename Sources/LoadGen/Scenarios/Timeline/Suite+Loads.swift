@@ -105,6 +105,7 @@ extension Suite {
                 try faults.advance(to: elapsed)
                 try watch(elapsed)
                 try workers?.check()
+                try team?.checkAlive()
                 if let lost = thresholds.lost(at: elapsed, progress.recorder) {
                     record.addThresholdCheck(misses: [lost])
                     progress.say("ending the run: \(lost)")
