@@ -18,7 +18,7 @@ def run(part: Part) -> None:
         part.step(own_leader, fault)
     part.step(failing_command)
     with part.cluster(3, tls="off") as cluster:
-        for step in (refusals, followers, lost_threshold, different_loads, failing_generator, killed_leader):
+        for step in (refusals, followers, lost_threshold, different_scenarios, failing_generator, killed_leader):
             part.step(step, cluster)
         if part.is_full:
             part.step(killed_generator, cluster)
@@ -89,11 +89,14 @@ def lost_threshold(part: Part, cluster: Cluster) -> None:
             part.check("their data is still read back", generator.check("acknowledged_writes_present")["passed"])
 
 
-def different_loads(part: Part, cluster: Cluster) -> None:
-    with team(part, cluster, f"{LOAD} --duration 1", "run produce --rate 1k --duration 1") as generators:
-        for generator, name in zip(generators, ("kv_a", "produce"), strict=True):
+def different_scenarios(part: Part, cluster: Cluster) -> None:
+    line = f"{LOAD} --duration 2"
+    with team(part, cluster, line, f"{line} --allow-faults --at '50% run true'") as generators:
+        for count, generator in enumerate(generators):
             checks.require(generator.wait() == 0, generator.output[-1500:])
-            part.check(f"{name} reports its own load", generator.report["scenarios"][0]["scenario"] == name)
+            part.check("each runs its own faults", len(generator.report["series"]["faults"]) == count)
+            detail = generator.check("generators_together")["detail"]
+            part.check("and names the difference", "differ in 'faults:'" in detail, detail)
 
 
 def failing_generator(part: Part, cluster: Cluster) -> None:

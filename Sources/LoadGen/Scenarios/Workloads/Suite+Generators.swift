@@ -4,12 +4,15 @@ import Base
 import LabCluster
 import LabKit
 import LoadCore
+import UserInput
 
 extension Suite {
     /// What a generator tells the others when it is ready.
     private struct Greeting: Codable {
         var id: String = String(UInt64.random(in: .min ... .max), radix: 16)
-        let loads: [String]
+        let generators: Int
+        /// The lines of all that the generators must agree on to act as one.
+        let scenario: [String]
     }
 
     /// Joins the other generators, if there are any. With `--workers`, it starts them.
@@ -39,19 +42,29 @@ extension Suite {
         try team?.gather(own, isLast: isLast) { () throws(LoadGenError) in try workers?.check() } ?? [own]
     }
 
-    /// Waits until all generators are ready. Those with different loads only begin together.
+    /// Waits until all generators are ready. Those with different scenarios only begin together.
     func meetOthers() throws(LoadGenError) {
         guard let team else { return }
         let name = plan.workload?.meeting?.name ?? codec.tagText
         progress.say("generator \(team.place) of \(team.count): waiting for the other generators (\(name))")
-        let loads = [plan.kind.rawValue] + plan.loads.compactMap(\.workload?.name)
-        let all = try gather(Greeting(loads: loads))
+        let search = plan.rates.map { ["\($0.objective) at \($0.rates) from \($0.firstRate)"] } ?? []
+        let command = plan.kind.rawValue + (plan.workload?.stopsEarly == true ? " --stop-early" : "")
+        let scenario = [command] + search + plan.text.split(separator: "\n").map(String.init)
+        let all = try gather(Greeting(generators: team.count, scenario: scenario))
+        if let other = all.first(where: { $0.generators != team.count }) {
+            throw .failed("one generator of \(name) expects \(team.count) generators, another \(other.generators)")
+        }
         let met = WallTime.now().milliseconds
         record.attach(
             GeneratorMeeting(id: all[0].id, name: name, generators: team.count, metMilliseconds: met), as: \.meeting)
-        guard all.contains(where: { $0.loads != loads }) else { return }
-        progress.say("the generators have different loads, so each judges and reports only its own")
-        _ = try gather(loads, isLast: true)
+        guard let other = all.first(where: { $0.scenario != scenario }) else { return }
+        let line = scenario.first { !other.scenario.contains($0) } ?? other.scenario.first { !scenario.contains($0) }
+        let detail =
+            "the generators differ in \(TypedValue.quoted(TypedValue.trimmed(line ?? "the order of their loads"))), so "
+            + "each runs, judges and reports only its own scenario"
+        progress.say(detail)
+        record.warn("generators_together", detail: detail)
+        _ = try gather(true, isLast: true)
         try self.team.take()?.leave()
     }
 
