@@ -51,6 +51,11 @@ import Testing
         #expect(plan.besides[0].workload?.settings == ["segment.ms": "5"] && Set(plan.loads.map(\.seed)).count == 3)
     }
 
+    @Test func anOptionReplacesAListOfTheFirstLoad() throws {
+        let plan = try plan(Self.sample, ["--threshold", "p99<1s"])
+        #expect(plan.workload?.thresholds.map(\.objective.description) == ["p99<1s"])
+    }
+
     @Test func theClusterGetsWhatLoadsAndFaultsNeed() throws {
         let plan = try plan(Self.sample)
         #expect(plan.faults.map(\.action) == [.leader(.partition, seconds: 2), .leader(.diskStall, seconds: 5)])
@@ -81,6 +86,7 @@ import Testing
         ("loads:\n  - workload: kv_a\n    endpoints: a:1", "s.yaml:3: 'endpoints' does not describe a load"),
         ("loads:\n  - rate: 5k", "s.yaml:2: the key 'workload' is missing"), ("loads: []", "'loads' is empty"),
         ("workload: kv_a\nloads:\n  - workload: kv_b", "give 'workload' or 'loads'"),
+        ("threshold: errors<1%\nloads:\n  - workload: kv_a", "s.yaml:1: 'threshold' is about one load"),
         ("workload: kv_a\nfaults: [kill]", "s.yaml:2: 'faults' has times as keys"),
         ("workload: kv_a\nfaults:\n  1s: kill\n  2s: explode", "s.yaml:4: --at: '2s explode' is not a fault"),
         ("workload: kv_a\nfaults:\n  1h: kill", "s.yaml:3: --at '1h kill' comes after the load"),

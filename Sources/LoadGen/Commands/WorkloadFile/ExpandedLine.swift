@@ -43,7 +43,9 @@ struct ExpandedLine {
     func withFirstLoad() throws(LoadGenError) -> [String] {
         guard Self.commands.contains(Array(words.prefix(1))), let first = Self.values(of: "--load", in: words).first
         else { return words }
-        return try [words[0]] + LoadWords(first).words + words.dropFirst()
+        let given = Self.options(setBy: words)
+        let own = try LoadWords(first).words.filter { Self.options(setBy: [$0]).isDisjoint(with: given) }
+        return [words[0]] + own + words.dropFirst()
     }
 
     /// The notes on settings of the file that LoadGen does not follow.

@@ -135,7 +135,11 @@ struct WorkloadFile {
             let reason = index == nil ? "the key 'workload' is missing; \(Self.example)" : "give 'workload' or 'loads'"
             throw failure(reason, at: document.line(of: place) ?? 1)
         }
-        if let index { entries.insert(entries.remove(at: index), at: 0) }
+        if let index { return entries.insert(entries.remove(at: index), at: 0) }
+        let ofOneLoad = Set(LoadWords.names).subtracting(["name", "duration", "warmup"])
+        if let stray = entries.first(where: { ofOneLoad.contains($0.key) }) {
+            throw failure("'\(stray.key)' is about one load; write it into each that it is meant for", at: stray.line)
+        }
     }
 
     private mutating func load(_ value: JSONValue, at place: [String], of document: YAMLDocument) throws(LoadGenError)
@@ -235,7 +239,7 @@ struct WorkloadFile {
         }
         guard entry.key == "threshold" || entry.key == "slo" else { return }
         do throws(LabError) {
-            _ = try Objective(parsing: entry.value)
+            _ = try Objective(parsing: String(entry.value.trimmingPrefix(/[^:<>]*:/)))
         } catch {
             throw failure(error.description, at: entry.line)
         }

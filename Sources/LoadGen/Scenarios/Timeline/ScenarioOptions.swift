@@ -92,8 +92,8 @@ struct ScenarioOptions: ParsableArguments {
                 names.count(where: { $0 == name || name.hasPrefix($0 + "_") }) == 1
             else {
                 throw .usage(
-                    "a load can't be called \(TypedValue.quoted(name)); give it a --name of up to 40 characters that "
-                        + "differs from the other loads' and from those of a run's steps")
+                    "a load can't be called \(TypedValue.quoted(name)); give each --load its own name, of up to 40 "
+                        + "characters and unlike those of a run's steps")
             }
         }
         try describeFaults(&suite, options)
