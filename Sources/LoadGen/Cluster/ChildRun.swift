@@ -67,7 +67,7 @@ package enum ChildRun {
 
     /// Signals all running children at once, so that each has the whole grace period to clean up.
     static func stop(_ children: [ChildProcess], signalling: Bool = true) {
-        for child in children where signalling { child.send(SIGTERM) }
+        for child in children where signalling { child.send(SIGTERM, toGroup: true) }
         let deadline = MonotonicClock.now() + UInt64(graceSeconds * 1e9)
         for child in children {
             let left = MonotonicClock.seconds(from: MonotonicClock.now(), to: max(deadline, MonotonicClock.now()))

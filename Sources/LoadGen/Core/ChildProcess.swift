@@ -1,5 +1,5 @@
 // A process that LoadGen started. If /usr/bin/setpriv exists, the kernel kills the child when LoadGen dies. This type
-// signals no other processes.
+// signals no other processes than these and their groups.
 import Base
 package import Glibc
 import LabKit
@@ -91,10 +91,11 @@ package final class ChildProcess: Sendable {
     }
 
     /// Sends a signal, unless the process is gone already.
-    package func send(_ signal: Int32) {
+    /// - Parameter toGroup: also to the processes that it has started.
+    package func send(_ signal: Int32, toGroup: Bool = false) {
         reaped.withLock { reaped in
             // Not reaped means that the pid is still ours, even if the process has ended.
-            if case .running = reaped { _ = kill(pid, signal) }
+            if case .running = reaped { _ = kill(toGroup ? -pid : pid, signal) }
         }
     }
 

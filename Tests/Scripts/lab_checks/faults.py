@@ -17,6 +17,7 @@ def run(part: Part) -> None:
     for fault in ("kill", "partition"):
         part.step(own_leader, fault)
     part.step(failing_command)
+    part.step(interrupted_command)
     with part.cluster(3, tls="off") as cluster:
         for step in (refusals, followers, lost_threshold, different_scenarios, failing_generator, killed_leader):
             part.step(step, cluster)
@@ -55,6 +56,16 @@ def failing_command(part: Part) -> None:
         part.check("a failed command fails the run", generator.wait() == 1, generator.output[-400:])
         part.check("with the command's words", "no pod node" in generator.report["failure"], generator.report)
         part.check("the rows so far are kept", 0 < generator.report["scenarios"][0]["window_seconds"] < 200)
+
+
+def interrupted_command(part: Part) -> None:
+    line = f"{LOAD} --nodes 1 --duration 200 --allow-faults --at '1s run sleep 200 & echo $! >pid; wait'"
+    with Generator(part, shlex.split(line)) as generator:
+        file = generator.folder / "pid"
+        pid = wait("the command", lambda: file.exists() and file.read_text().strip())
+        generator.process.terminate()
+        part.check("a stopped command is named", generator.wait() == 130 and "must undo" in generator.output)
+        part.eventually("its children end too", lambda: not pathlib.Path(f"/proc/{pid}/exe").exists())
 
 
 def refusals(part: Part, cluster: Cluster) -> None:

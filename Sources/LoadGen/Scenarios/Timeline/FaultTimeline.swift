@@ -90,6 +90,9 @@ struct FaultTimeline {
             _ = try ChildRun.run("/usr/bin/env", words + ["sh", "-uc", line], log: log)
         } catch .failed(let reason) {
             throw .failed("the command of the fault \(TypedValue.quoted(title)) failed: \(reason)")
+        } catch .interrupted {
+            progress.say("the fault's command was stopped; check whether you must undo what it has done")
+            throw .interrupted
         }
     }
 
