@@ -157,7 +157,7 @@ import Testing
         ("scanproportion=1\nscanlengthdistribution=zipfian", "equally likely"),
         ("scanproportion=1\nmaxscanlength=5000", "1000 keys in the longest scan, not 5000"),
         ("fieldlengthdistribution=histogram", "histogram"), ("fieldlengthdistribution=uniform", "varies each"),
-        ("fieldcount=1\nfieldlength=1", "8 bytes in a value, not 1"), ("maxexecutiontime=7200", "not 7200"),
+        ("fieldcount=1\nfieldlength=1", "8 bytes in a value, not 1"), ("maxexecutiontime=7200000", "not 7200000"),
         ("workload=site.ycsb.workloads.TimeSeriesWorkload", "follows CoreWorkload"), ("target=500", "evenly"),
         ("readproportion=0", "not loaded first"), ("measurement.interval=both", "'measurement.interval'"),
     ])

@@ -73,7 +73,7 @@ import Testing
         #expect(explained(in: chaos).isDisjoint(with: ["endpoints", "tls", "trials", "slow-down"]))
         #expect(explained(in: chaos).contains("faults") && !chaos.contains("A SECURED CLUSTER"))
         #expect(explained(in: try help("failover")).isSuperset(of: ["trials", "fault", "allow-faults"]))
-        #expect(!explained(in: try help("search", "kv_a")).contains("workers"))
+        #expect(!explained(in: try help("search", "kv_a")).contains("stop-early"))
         #expect(try help("storage").contains("--threads"))
     }
 

@@ -24,6 +24,15 @@ package struct GeneratorMeetingPoint: Hashable, Sendable {
         (name, generators) = (String(parts[0]), count)
     }
 
+    /// - Parameter place: a folder that exists, or an address.
+    package mutating func move(to place: String) throws(LoadGenError) {
+        let isFolder = FileManager.default.fileExists(atPath: place + "/.")
+        guard isFolder || !place.contains("/") && (try? SocketAddress(parsing: place)) != nil else {
+            throw .usage("--meet-at: '\(place)' is neither a folder that exists nor the host:port of a node")
+        }
+        self.place = isFolder ? place + "/" : place
+    }
+
     /// - Parameter endpoints: those of the cluster under load, if that is Strata.
     package func board(endpoints: [String]) throws(LoadGenError) -> Board {
         guard let place else {

@@ -246,7 +246,9 @@ public enum RunMerge {
             var course = ScenarioSeries(
                 scenario: scenario.scenario, loop: scenario.loop, stepSeconds: scenario.stepSeconds)
             for index in 0..<(courses.map(\.count).max() ?? 0) {
-                course.append(point(courses.compactMap { $0.dropFirst(index).first }))
+                var next = point(courses.compactMap { $0.dropFirst(index).first })
+                if index >= scenario.points.count { next.fromSeconds = course.end }
+                course.append(next)
             }
             course.gaps = AnswerGap.union(zip(found, zeros).map { ($0?.gaps ?? [], $1 - zeros[0]) })
             merged.scenarios[place] = course

@@ -11,7 +11,12 @@ extension Suite {
     /// Loads the cluster at the rates of a plan and judges each.
     func measureRates(_ rates: RatePlan, of workload: WorkloadPlan) throws(LoadGenError) {
         let name = workload.name
-        record.attach(RateCurve(workload: name, objective: rates.objective.description), as: \.curve)
+        // The loads beside the first must meet their thresholds at each rate.
+        let limits = plan.besides.compactMap(\.workload).flatMap { load in
+            load.thresholds.flatMap { $0.text.split(separator: ",") }.map { "\(load.name):\($0)" }
+        }
+        let objective = ([rates.objective.description] + limits).joined(separator: ",")
+        record.attach(RateCurve(workload: name, objective: objective), as: \.curve)
         let seconds = rates.expectedTrials * (plan.warmupSeconds + plan.writeSeconds)
         try formTeam()
         var unpaced = workload
@@ -144,7 +149,7 @@ extension Suite {
     ) {
         guard let answer = rates.isSearch ? report.curve?.sustained : report.curve?.knee,
             let all = rows[answer.offeredPerSecond]
-        else { return record.addThresholdCheck(misses: ["no rate meets \(rates.objective)"]) }
+        else { return record.addThresholdCheck(misses: ["no rate meets \(report.curve?.objective ?? "")"]) }
         var rows = all[0]
         rows[0].title += "; \(rates.isSearch ? "highest rate that meets" : "knee, under") \(rates.objective)"
         rows[0].cost = answer.cost

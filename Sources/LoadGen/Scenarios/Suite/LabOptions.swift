@@ -300,7 +300,6 @@ package struct LabOptions: ParsableArguments {
         if endpoints != nil, nodes != nil {
             throw LoadGenError.usage("--nodes starts a cluster and --endpoints uses one: give one of them")
         }
-        try checkServers(plan)
         if endpoints != nil, security != .off {
             throw .usage(
                 "--security is for servers that LoadGen starts; with --endpoints give --ca-file and credentials")
@@ -327,6 +326,7 @@ package struct LabOptions: ParsableArguments {
         if plan.isAboutFaults, endpoints == nil, plan.nodes < 3 {
             throw LoadGenError.usage("\(plan.kind.rawValue) needs at least three nodes")
         }
+        try checkServers(plan)
     }
 
     private func checkServers(_ plan: SuitePlan) throws(LoadGenError) {

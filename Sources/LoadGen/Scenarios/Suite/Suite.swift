@@ -126,8 +126,7 @@ package final class Suite {
         if let cluster = target.running {
             progress.say(
                 "the members are \(cluster.grpcEndpoints.joined(separator: ", ")). This run writes "
-                    + "topics that end with -\(tags) and keys that begin with \(tags), as fast as "
-                    + "the cluster takes them, and removes them at its end")
+                    + "topics that end with -\(tags) and keys that begin with \(tags), and removes them at its end")
             if cluster.respEndpoints.isEmpty {
                 progress.say("no member advertises a RESP address, so keys go over gRPC, which is slower")
             }

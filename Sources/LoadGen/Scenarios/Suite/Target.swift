@@ -66,6 +66,9 @@ package enum Target {
         guard workload.meeting == nil || workload.meeting?.place != nil else {
             throw .usage("generators can't meet in another system: give --meet-at a folder or a node of Strata")
         }
+        guard workload.receivers != .followers else {
+            throw .usage("LoadGen knows only Strata's followers: give the others as --endpoints, without --send-to")
+        }
         let protocols: [WireProtocol] = foreign == .redis ? [.resp] : foreign == .etcd ? [.etcd, .http] : [.kafka]
         guard workload.workload.isAboutTopics == (foreign == .kafka) else {
             throw .usage("\(foreign.rawValue):// takes workloads on \(foreign == .kafka ? "topics" : "keys") only")

@@ -240,9 +240,7 @@ extension Suite {
         guard workload.receivers == .followers else { return keyValuePlan(all, "all nodes", plan.writeSeconds) }
         let leading = leader.route.firstEndpoints.map { leader.route.endpoints[$0] }
         all.endpoints.removeAll(where: leading.contains)
-        guard !all.endpoints.isEmpty else {
-            throw .cluster("LoadGen knows no follower here; give only followers as --endpoints, or leave --send-to out")
-        }
+        guard !all.endpoints.isEmpty else { throw .cluster("no follower was found, so --send-to can't reach one") }
         return keyValuePlan(all, "the followers", plan.writeSeconds)
     }
 

@@ -278,6 +278,7 @@ package struct WorkloadOptions: ParsableArguments {
         try OptionValue.check("connections", connections ?? 1, 1...suite.clients)
         try OptionValue.check("ttl", ttl ?? 1, 1...WorkloadPlan.expirySecondsMax)
         try OptionValue.check("scan-length", plan.scanLength, 1...WorkloadPlan.scanLengthMax)
+        if sendTo == .followers, suite.nodes < 2 { throw .usage("--send-to followers needs more --nodes") }
         if plan.mix.scan > 0 { plan.wireProtocol = wireProtocol ?? .etcd }
         if wireProtocol == .kafka { throw .usage("--protocol kafka has no keys; use resp, http, grpc or etcd") }
         if plan.mix.scan > 0, plan.wireProtocol != .etcd {
@@ -388,7 +389,7 @@ package struct WorkloadOptions: ParsableArguments {
     private func describeGenerators(_ plan: inout WorkloadPlan, _ options: LabOptions) throws(LoadGenError) {
         plan.generators = workers
         if let meet { plan.meeting = try GeneratorMeetingPoint(parsing: meet) }
-        plan.meeting?.place = meetAt
+        if let meetAt { try plan.meeting?.move(to: meetAt) }
         guard meet != nil || meetAt == nil else { throw .usage("--meet-at needs --meet") }
         guard meet == nil || options.worker != nil || (options.endpoints != nil && workers == 1) else {
             throw .usage("--meet is for generators that load one running cluster: give --endpoints, and no --workers")

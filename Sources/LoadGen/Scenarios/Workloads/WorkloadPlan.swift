@@ -12,6 +12,8 @@ package struct WorkloadPlan: Hashable, Sendable {
         /// The kind of operation that it is about; nil for all.
         var kind: OperationKind?
         var objective: Objective
+
+        var text: String { (kind.map { "\($0):" } ?? "") + objective.description }
     }
 
     /// Whether what is read may be in the kernel's page cache.
@@ -244,7 +246,7 @@ package struct WorkloadPlan: Hashable, Sendable {
         case .file(let name, _): values.append(("# with --payload-file", TypedValue.quoted(name)))
         case nil: break
         }
-        let limits = thresholds.map { "\"\($0.kind.map { "\($0):" } ?? "")\($0.objective)\"" }
+        let limits = thresholds.map { "\"\($0.text)\"" }
         values += [
             ("page-cache", pageCache == .cold ? pageCache.rawValue : nil),
             ("rate", rateProfile?.argument ?? rate.map { $0 == $0.rounded() ? "\(Int($0))" : "\($0)" }),
