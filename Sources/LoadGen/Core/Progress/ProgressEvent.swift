@@ -2,10 +2,9 @@
 import ArgumentParser
 import Foundation
 import LabKit
-import UserInput
 
 /// The values of `--progress`.
-package enum ProgressStyle: String, ExpressibleByArgument, CaseIterable, Sendable {
+package enum ProgressStyle: String, TypedArgument, Sendable {
     case auto, tty, lines, json
     /// Messages, and a line when a step begins.
     case steps
@@ -14,8 +13,6 @@ package enum ProgressStyle: String, ExpressibleByArgument, CaseIterable, Sendabl
 
     /// Replaces `auto` by the style that suits standard error.
     func resolved(isTerminal: Bool) -> ProgressStyle { self != .auto ? self : isTerminal ? .tty : .lines }
-
-    package init?(argument: String) { self.init(typed: argument) }
 }
 
 /// One line of `--progress json`. Docs/Measure/Measuring.md describes the fields.

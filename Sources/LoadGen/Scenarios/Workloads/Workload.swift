@@ -91,10 +91,8 @@ package enum Workload: String, ExpressibleByArgument, CaseIterable, Sendable {
 }
 
 /// The values of `--protocol`.
-package enum WireProtocol: String, ExpressibleByArgument, CaseIterable, Sendable {
+package enum WireProtocol: String, TypedArgument, Sendable {
     case resp, http, grpc, etcd, kafka
-
-    package init?(argument: String) { self.init(typed: argument) }
 }
 
 extension ProducerAcks: ExpressibleByArgument {

@@ -22,7 +22,7 @@ package struct WorkloadPlan: Hashable, Sendable {
     }
 
     /// The nodes that get the requests of a load on keys.
-    enum Receivers: String, CaseIterable, ExpressibleByArgument, Sendable {
+    enum Receivers: String, TypedArgument, Sendable {
         case leader, followers, all
     }
 
