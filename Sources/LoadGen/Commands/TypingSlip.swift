@@ -9,6 +9,7 @@ import UserInput
 enum TypingSlip {
     /// Returns a better message than the parser's, or nil if there is none.
     static func explain(_ line: [String], refusedWith message: String) -> String? {
+        if let refusal = refusalOfPreset(line) { return refusal }
         guard let first = line.first, message.contains("is invalid for '<") else { return nil }
         let root = DeclaredCommand(LoadGenCommand.self)
         if let command = root.subcommand(named: first) {
@@ -18,6 +19,16 @@ enum TypingSlip {
             return unknownOption(in: line, of: root)
         }
         return "\(TypedValue.quoted(first)) is not a command; \(hint(forCommand: first))"
+    }
+
+    /// Explains why a command with loads of its own lacks an option of scenarios.
+    private static func refusalOfPreset(_ line: [String]) -> String? {
+        guard let name = line.first, name == "suite" || SuitePlan.Kind(rawValue: name) != nil,
+            let known = DeclaredCommand(LoadGenCommand.self).subcommand(named: name)?.optionNames
+        else { return nil }
+        let given = line.filter { $0.hasPrefix("--") }.map { String($0.dropFirst(2).prefix { $0 != "=" }) }
+        let option = ["workers", "meet", "threshold", "load", "at"].first { given.contains($0) && !known.contains($0) }
+        return option.map { "\(name) has fixed loads and checks, from one generator; for --\($0), give run a scenario" }
     }
 
     private static func hint(forCommand word: String) -> String {

@@ -375,6 +375,7 @@ package struct LabOptions: ParsableArguments {
         guard let endpoints else { return nil }
         let (named, addresses) = ForeignSystem.named(in: TypedValue.list(endpoints))
         let system = speaksEtcd ? .etcd : named
+        guard named == nil || named == system else { throw .usage("kubernetes needs etcd's API: give etcd or Strata") }
         guard !addresses.isEmpty else { throw LoadGenError.usage("--endpoints needs at least one address") }
         var access = self.access
         if addresses.contains(where: { TypedValue.endpoint($0).isTLS == true }) { access.tls = true }
