@@ -122,7 +122,7 @@ def failing_generator(part: Part, cluster: Cluster) -> None:
 
 def killed_generator(part: Part, cluster: Cluster) -> None:
     with team(part, cluster, *[f"{LOAD} --duration 1000"] * 2) as (killed, survivor):
-        wait("the load", lambda: killed.counted_live('scenario="kv_a"'))
+        wait("the load", lambda: killed.counted_live("kv_a"))
         killed.process.kill()
         part.check("a killed generator ends the others", survivor.wait() == 1, survivor.output[-400:])
         part.check("and is named", "has given no sign" in survivor.report["failure"], survivor.report["failure"])

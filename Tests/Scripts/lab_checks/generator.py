@@ -2,6 +2,7 @@
 import http.server
 import json
 import pathlib
+import re
 import subprocess
 import tempfile
 import threading
@@ -63,11 +64,12 @@ class Generator:
     def check(self, name: str) -> Any:
         return next(check for check in self.report["checks"] if check["check"] == name)
 
-    def counted_live(self, *labels: str) -> int:
-        """The successes of all steps but the reading back."""
-        name, labels = "loadgen_operations_total", ('"ok"', *labels)
-        return total(self.live, name, *labels) - total(self.live, name, *labels, 'scenario="verify"')
+    def counted_live(self, *steps: str) -> int:
+        """The successes of these steps; by default of all but the reading back."""
+        names = steps or set(re.findall(r'scenario="(\w+)"', self.live)) - {"verify"}
+        return sum(total(self.live, "loadgen_operations_total", '"ok"', f'scenario="{name}"') for name in names)
 
-    def counted_in_series(self) -> int:
-        return sum(point["ok"] for series in self.report["series"]["scenarios"] if series["scenario"] != "verify"
-                   for point in series["points"])
+    def counted_in_series(self, *steps: str) -> int:
+        chosen = [series for series in self.report["series"]["scenarios"]
+                  if (series["scenario"] in steps if steps else series["scenario"] != "verify")]
+        return sum(point["ok"] for series in chosen for point in series["points"])

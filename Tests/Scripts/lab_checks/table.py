@@ -6,11 +6,13 @@ import secrets
 import shlex
 import tempfile
 import time
+from collections.abc import Callable
+from typing import NamedTuple
 
 from harness import LONG_WAIT_SECONDS, Part, checks
 
 from .generator import Generator
-from .targets import BATCH, TARGETS, Target, total
+from .targets import BATCH, TARGETS, Target, requests, total, writes
 
 KEYS = "kv_write --keys 1000 --clients 8"
 TOPICS = f"produce --partitions 2 --batch {BATCH}"
@@ -26,16 +28,39 @@ SCENARIOS = {
     "sweep": ("sweep LOAD --warmup 0 --duration 1 --rates 200,400 --slo max<20s", 0),
     "search": ("search LOAD --warmup 0 --duration 1 --from 40 --slo max<1us", 99),
 }
-#: The presets have loads of their own, from one generator, and the targets on which they work.
+
+
+class Preset(NamedTuple):
+    """A command with loads of its own, from one generator."""
+    targets: tuple[str, ...]
+    #: Steps of the run, and the servers' count of their operations.
+    steps: tuple[str, ...]
+    measure: Callable[[str], int]
+    #: False if the servers also count operations that these steps don't show.
+    is_exact: bool = True
+
+
+def puts(page: str) -> int:
+    return requests(page, '"Put"', '"resp"')
+
+
+def records(page: str, topic: str) -> int:
+    return total(page, "strata_topic_produced_records_total", f'topic="{topic}-')
+
+
+BOTH = ("own", "running")
 PRESETS = {
-    "suite quick --duration 0.5 --trials 1": ("own", "running"),
-    "broker --duration 0.5": ("own", "running"),
-    "groups --duration 1": ("own", "running"),
-    "failover --quick --trials 1": ("own", "running"),
-    "chaos --duration 5 --faults kill": ("own",),
-    "partitions --partitions 10": ("own",),
-    "soak --duration 5": ("own",),
-    "kubernetes --duration 1 --keys 200 --watchers 5": ("own", "etcd"),
+    "suite quick --duration 0.5 --no-failover": Preset(BOTH, ("kv_write",), puts),
+    "broker --duration 0.5": Preset(BOTH, ("ingest",), lambda page: records(page, "ingest")),
+    "groups --duration 1": Preset(BOTH, ("groups",), lambda page: requests(page, '"CommitOffsets"'), False),
+    "failover --quick --trials 1 --fault transfer": Preset(BOTH, ("failover",), puts),
+    "chaos --duration 5 --faults pause": Preset(("own",), ("chaos",), puts, False),
+    "soak --duration 5": Preset(("own",), ("soak",), lambda page: 50 * requests(page, '"Produce"')),
+    # It measures idle nodes, after one record for each partition.
+    "partitions --partitions 10": Preset(("own",), ("partitions",), lambda page: records(page, "many"), False),
+    f"kubernetes --duration 1 --keys 200 --watchers 5 {MISSED}": Preset(
+        (*BOTH, "etcd"), ("kubernetes_update",),
+        lambda page: requests(page, '"Transaction"') + total(page, "etcd_mvcc_put_total"), False),
 }
 
 
@@ -59,19 +84,27 @@ def refusal(target: Target, cell: str, team: str) -> str | None:
     return None
 
 
-def watch(part: Part, case: str, target: Target, generators: list[Generator], before: int) -> int:
-    """Returns the servers' last count. At no moment may the live figures be ahead of it."""
+def watch(part: Part, case: str, target: Target, generators: list[Generator], before: int,
+          measure: Callable[[str], int] = writes, steps: tuple[str, ...] = ()) -> int:
+    """Returns the servers' highest count. At no moment may the live figures be ahead of it."""
     counted, ahead, deadline = 0, 0, time.monotonic() + LONG_WAIT_SECONDS
     while True:
         is_over = all(generator.process.poll() is not None for generator in generators)
-        live = sum(generator.counted_live() for generator in generators)
-        if (count := target.count(generators[0].process.pid)) is not None:
-            counted, ahead = count - before, max(ahead, live - count + before)
+        live = sum(generator.counted_live(*steps) for generator in generators)
+        if (page := target.page(generators[0].process.pid)) is not None:
+            # The count of a topic ends with it.
+            counted = max(counted, measure(page) - before)
+            ahead = max(ahead, live - counted)
         if is_over:
             part.check(f"{case}: the live figures are never ahead of the servers", ahead == 0, ahead)
             return counted
         checks.require(time.monotonic() < deadline, f"{case} does not end: {generators[0].output[-400:]}")
         time.sleep(0.1)
+
+
+def agrees(target: Target, live: int, counted: int) -> bool:
+    """LoadGen stops its own nodes at once, so their last count may be missing."""
+    return 0 < counted <= live if target.name == "own" else 0 < counted == live
 
 
 def scenario(part: Part, target: Target, cell: str, team: str) -> None:
@@ -82,7 +115,7 @@ def scenario(part: Part, target: Target, cell: str, team: str) -> None:
         board = stack.enter_context(tempfile.TemporaryDirectory())
         words += {"alone": [], "workers": ["--workers=2"], "meet": [f"--meet={secrets.token_hex(4)}/2"]}[team]
         words += [f"--meet-at={board}"] if team == "meet" and target.name not in ("own", "running") else []
-        before = target.count(0) or 0
+        before = writes(target.page(0) or "")
         generators = [stack.enter_context(Generator(part, words)) for _ in range(2 if team == "meet" else 1)]
         counted, first = watch(part, case, target, generators, before), generators[0]
         statuses = {generator.wait() for generator in generators}
@@ -90,9 +123,7 @@ def scenario(part: Part, target: Target, cell: str, team: str) -> None:
             return part.check(f"{case} is refused", statuses == {2} and reason in first.output, first.output)
         checks.require(statuses == {status}, f"{case} ends with {statuses}: {first.output[-1500:]}")
         live = sum(generator.counted_live() for generator in generators)
-        # LoadGen stops its own nodes at once, so their last count may be missing.
-        part.check(f"{case}: the live figures have the servers' count",
-                   0 < counted <= live if target.name == "own" else 0 < counted == live, (live, counted))
+        part.check(f"{case}: the live figures have the servers' count", agrees(target, live, counted), (live, counted))
         labels = set(re.findall(r'generator="(\w+)"', "".join(generator.live for generator in generators)))
         part.check(f"{case}: each generator has its series", len(labels) == (0 if team == "alone" else 2), labels)
         for generator in generators:
@@ -125,31 +156,33 @@ def check_rows(part: Part, case: str, generator: Generator, count: int, offers: 
 def comparison(part: Part, target: Target, team: list[str]) -> None:
     load = TOPICS if target.name == "kafka" else KEYS
     words = shlex.split(f"compare run --load '{load} --name a --rate 200' {WINDOW} --side '' --side '--rate 400'")
-    before = target.count(0) or 0
+    before = writes(target.page(0) or "")
     with Generator(part, [*words, "--blocks=2", *target.options, *team], pushes=False) as generator:
         checks.require(generator.wait() == 0, generator.output[-1500:])
         stored = json.loads(next(generator.folder.glob("Results/*/*/result.json")).read_text())
         samples = next(row for row in stored["rows"] if row["row"] == "a")["samples"]
         rates = samples["baseline"] + samples["side"]
         part.check(f"compare {team}: has the rates of both sides", len(rates) == 4 and all(rates), rates)
-        if (count := target.count(0)) is not None:
-            part.check(f"compare {team}: the servers did that much", count - before >= 2 * sum(rates) - 1, rates)
+        if page := target.page(0):
+            # Operations that end after their window count only for the servers.
+            count = writes(page) - before
+            part.check(f"compare {team}: the servers did that much", count >= 2 * sum(rates) - 1, (count, rates))
 
 
 def preset(part: Part, target: Target, line: str) -> None:
-    words = line.split() + target.options + (["--allow-faults"] if "failover" in line and target.options else [])
-    if words[0] == "kubernetes" and target.name not in PRESETS[line]:
-        return
-    with Generator(part, [*words, "--workers=2"]) as generator:
-        part.check(f"{line}: takes one generator", generator.wait() == 2 and "--workers" in generator.output)
+    cell, words = PRESETS[line], line.split() + target.options
+    words += ["--allow-faults"] if words[0] == "failover" and target.options else []
+    for option in ["--workers=2", "--meet=a/2"] + ([] if MISSED in line else ["--threshold=rate>1"]):
+        with Generator(part, [*words, option]) as generator:
+            part.check(f"{line} {option} is refused", generator.wait() == 2 and "has fixed loads" in generator.output)
+    before = cell.measure(target.page(0) or "")
     with Generator(part, words) as generator:
-        status = generator.wait()
-        if target.name not in PRESETS[line]:
-            reason = re.search(r"takes only run, search and sweep|needs the embedded cluster", generator.output)
+        counted, status = watch(part, line, target, [generator], before, cell.measure, cell.steps), generator.wait()
+        if target.name not in cell.targets:
+            reason = re.search(r"takes only run, search and|needs the embedded cluster|needs etcd", generator.output)
             return part.check(f"{line} is refused", status == 2 and reason, generator.output)
-        checks.require(status == 0, f"{line} ends with {status}: {generator.output[-1500:]}")
-        report, live = generator.report, generator.counted_live()
-        part.check(f"{line}: the live figures have the report's count", live >= generator.counted_in_series(),
-                   (live, generator.counted_in_series()))
-        lost = [check for check in report["checks"] if check.get("is_about_data") and not check["passed"]]
-        part.check(f"{line}: the servers have what was acknowledged", not lost, lost)
+        checks.require(status == (99 if MISSED in line else 0), f"{line} gives {status}: {generator.output[-1500:]}")
+        live, reported = generator.counted_live(*cell.steps), generator.counted_in_series(*cell.steps)
+        part.check(f"{line}: the live figures have the report's count", live == reported, (live, reported))
+        part.check(f"{line}: and that of the servers", agrees(target, live, counted) if cell.is_exact else counted,
+                   (live, counted))

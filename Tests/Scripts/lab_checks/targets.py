@@ -20,8 +20,8 @@ _OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 class Target:
     name: str
     options: list[str]
-    #: Takes LoadGen's process id. Returns None if the servers can't be asked now.
-    count: Callable[[int], int | None]
+    #: The servers' metrics. Takes LoadGen's process id, and returns None if the servers can't be asked now.
+    page: Callable[[int], str | None]
 
 
 def total(page: str, name: str, *labels: str) -> int:
@@ -38,13 +38,20 @@ def scrape(address: str) -> str | None:
         return None
 
 
-def strata_count(addresses: list[str]) -> int | None:
-    """LoadGen's own bookkeeping in a cluster goes by gRPC, and its loads of keys by RESP."""
+def requests(page: str, *labels: str) -> int:
+    return total(page, "strata_requests_total", '"ok"', *labels)
+
+
+def writes(page: str) -> int:
+    """The keys and records of the table's loads, in any system. LoadGen's bookkeeping in Strata goes by gRPC."""
+    calls = re.search(r"cmdstat_set:calls=(\d+)", page)
+    return (requests(page, '"Put"', '"resp"') + BATCH * requests(page, '"Produce"')
+            + total(page, "etcd_mvcc_put_total") + (int(calls[1]) if calls else 0))
+
+
+def _pages(addresses: list[str]) -> str | None:
     pages = [scrape(address) for address in addresses]
-    if not pages or None in pages:
-        return None
-    page, name = "".join(filter(None, pages)), "strata_requests_total"
-    return total(page, name, '"Put"', '"resp"', '"ok"') + BATCH * total(page, name, '"Produce"', '"ok"')
+    return None if None in pages else "".join(filter(None, pages))
 
 
 @contextlib.contextmanager
@@ -60,21 +67,21 @@ def own(part: Part) -> Iterator[Target]:
                     found[pid] = address[1]
         return found
 
-    def count(loadgen: int) -> int | None:
+    def page(loadgen: int) -> str | None:
         if len(before := nodes(loadgen)) < 3 or first.setdefault(loadgen, before) != before:
             return None
-        counted = strata_count(list(before.values()))
-        return counted if nodes(loadgen) == before else None
+        found = _pages(list(before.values()))
+        return found if nodes(loadgen) == before else None
 
-    yield Target("own", [], count)
+    yield Target("own", [], page)
 
 
 @contextlib.contextmanager
 def running(part: Part, scheme: str = "") -> Iterator[Target]:
-    with part.cluster(3, STEADY_LEADER, tls="off") as cluster:
+    with part.cluster(3, [*STEADY_LEADER, "--history", "on"], tls="off") as cluster:
         addresses = [node.address("http") for node in cluster.nodes]
         options = ["--endpoints", scheme + cluster.nodes[0].address("grpc")]
-        yield Target("kafka" if scheme else "running", options, lambda _: strata_count(addresses))
+        yield Target("kafka" if scheme else "running", options, lambda _: _pages(addresses))
 
 
 @contextlib.contextmanager
@@ -91,30 +98,25 @@ def _process(*words: object) -> Iterator[None]:
 def redis(part: Part) -> Iterator[Target]:
     port = free_port()
 
-    def count(_: int) -> int | None:
+    def page(_: int) -> str | None:
         with contextlib.suppress(OSError), Connection(port) as connection:
-            calls = re.search(rb"cmdstat_set:calls=(\d+)", connection.call("INFO", "commandstats").value)
-            return int(calls[1]) if calls else 0
+            return str(connection.call("INFO", "commandstats").value.decode())
         return None
 
     with _process("redis-server", "--bind", HOST, "--port", port, "--save", ""):
-        wait("redis-server", lambda: count(0) is not None)
-        yield Target("redis", ["--endpoints", f"redis://{HOST}:{port}"], count)
+        wait("redis-server", lambda: page(0))
+        yield Target("redis", ["--endpoints", f"redis://{HOST}:{port}"], page)
 
 
 @contextlib.contextmanager
 def etcd(part: Part) -> Iterator[Target]:
     address, peer = f"{HOST}:{free_port()}", f"http://{HOST}:{free_port()}"
 
-    def count(_: int) -> int | None:
-        page = scrape(address)
-        return total(page, "etcd_mvcc_put_total") if page and total(page, "etcd_server_has_leader") else None
-
     with _process("etcd", "--listen-client-urls", f"http://{address}", "--advertise-client-urls", f"http://{address}",
                   "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
                   "--initial-cluster", f"default={peer}"):
-        wait("etcd", lambda: count(0) is not None)
-        yield Target("etcd", ["--endpoints", f"etcd://{address}"], count)
+        wait("etcd", lambda: total(scrape(address) or "", "etcd_server_has_leader"))
+        yield Target("etcd", ["--endpoints", f"etcd://{address}"], lambda _: scrape(address))
 
 
 TARGETS: dict[str, Callable[[Part], contextlib.AbstractContextManager[Target]]] = {

@@ -98,7 +98,8 @@ package final class Team: Sendable {
             // Ask first whether to give up: the entry may have come just before the reason for that.
             let reason = Result { () throws(LoadGenError) in
                 try check()
-                guard entry == "last" || !Interruption.isRequested && !isEnding && board.get("\(other)-last") == nil else {
+                guard entry == "last" || !Interruption.isRequested && !isEnding && board.get("\(other)-last") == nil
+                else {
                     throw .interrupted
                 }
             }
