@@ -24,7 +24,7 @@ func main() {
 		MasterName:    "strata",
 		SentinelAddrs: strings.Split(os.Args[1], ","),
 		MaxRetries:    -1,
-		DialTimeout:   300 * time.Millisecond,
+		DialTimeout:   800 * time.Millisecond,
 		ReadTimeout:   300 * time.Millisecond,
 	}
 	if len(os.Args) > 2 {
