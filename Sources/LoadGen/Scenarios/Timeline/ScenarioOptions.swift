@@ -154,12 +154,17 @@ extension SuitePlan {
         var text = workload?.text(in: self) ?? ""
         if !besides.isEmpty || workload?.givenName != nil {
             text = loads.reduce("loads:\n") { text, load in
-                var lines = load.workload.map { "name: \($0.name.debugDescription)\n" + $0.text(in: load) } ?? ""
+                var lines = load.workload.map { "name: \($0.name.quotedForYAML)\n" + $0.text(in: load) } ?? ""
                 if load != self { lines += "start: \(load.start.seconds(of: loadSeconds))s" }
                 return text + "  - " + lines.split(separator: "\n").joined(separator: "\n    ") + "\n"
             }
         }
-        let lines = faults.map { "  \($0.moment.seconds(of: loadSeconds))s: \($0.text.debugDescription)\n" }
+        let lines = faults.map { "  \($0.moment.seconds(of: loadSeconds))s: \($0.text.quotedForYAML)\n" }
         return text + (lines.isEmpty ? "" : "faults:\n" + lines.joined())
     }
+}
+
+extension String {
+    /// In double quotes. YAML knows Swift's escapes, except that of an apostrophe.
+    var quotedForYAML: String { debugDescription.replacing("\\'", with: "'") }
 }

@@ -227,7 +227,7 @@ package struct WorkloadPlan: Hashable, Sendable {
                 ("send-to", receivers == .leader ? nil : receivers.rawValue),
             ]
         } else if workload.isAboutTopics {
-            let pairs = settings.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)".debugDescription }
+            let pairs = settings.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)".quotedForYAML }
             values += [
                 ("topics", "\(topics)"), ("partitions", "\(suite.partitions)"), ("replicas", replicas.map(String.init)),
                 ("record-size", size(shape.recordBytes)), ("record-keys", shape.keys > 0 ? "\(shape.keys)" : nil),
