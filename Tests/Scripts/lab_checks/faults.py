@@ -111,10 +111,12 @@ def different_scenarios(part: Part, cluster: Cluster) -> None:
 
 
 def failing_generator(part: Part, cluster: Cluster) -> None:
-    line = "run produce --rate 1k --duration 200"
-    with team(part, cluster, line, f"{line} --topic-setting no.such=1") as generators:
-        for generator in generators:
-            part.check("one failure fails all", generator.wait() == 1, generator.output[-400:])
+    line = "run produce --rate 1k --duration 200 --meet=faults/2"
+    with contextlib.ExitStack() as stack:
+        generators = stack.enter_context(team(part, cluster, f"{line} --topic-setting no.such=1"))
+        wait("the failure", lambda: "telling the other generators" in generators[0].output)
+        for generator in generators + stack.enter_context(team(part, cluster, line)):
+            part.check("one failure fails all, also a latecomer", generator.wait() == 1, generator.output[-400:])
             part.check("with its reason", "no.such" in generator.report["failure"], generator.report["failure"])
     keys = cluster.nodes[0].call("GET", "/get?key=loadgen-meeting-faults").json()
     part.check("the meeting is cleared", not keys["found"], keys)

@@ -67,7 +67,7 @@ package final class Team: Sendable {
 
     /// Waits for the values of all generators, and returns them in the order of their places.
     /// - Parameters:
-    ///   - isLast: this generator will post nothing more. It then does not wait for one that has never come.
+    ///   - isLast: this generator will post nothing more. It waits also for latecomers, to tell them of its failure.
     ///   - check: throws if waiting is of no use.
     /// - Throws: `interrupted` if another generator has gone on to its last value, which tells why.
     package func gather<Value: Codable>(
@@ -80,7 +80,7 @@ package final class Team: Sendable {
         try board.put("\(place)-\(entry)", mark + LoadGenError.wrapping(JSONEncoder().encode(own)))
         defer { if isLast { beat() } }
         var values: [Value] = []
-        for other in 0..<count where !isLast || board.get("\(other)-live") != nil {
+        for other in 0..<count {
             let posted = try wait(for: entry, of: other, marked: mark, check).dropFirst(mark.count)
             values.append(
                 try LoadGenError.wrapping(JSONDecoder().decode(Value.self, from: posted)) { _ in
@@ -95,19 +95,20 @@ package final class Team: Sendable {
     ) throws(LoadGenError) -> Data {
         var last: (heartbeat: Data?, time: UInt64) = signs.withLock { $0[other] } ?? (nil, MonotonicClock.now())
         while true {
+            let now = MonotonicClock.now()
+            if let heartbeat = board.get("\(other)-live"), heartbeat != last.heartbeat { last = (heartbeat, now) }
             // Ask first whether to give up: the entry may have come just before the reason for that.
             let reason = Result { () throws(LoadGenError) in
                 try check()
-                guard entry == "last" || !Interruption.isRequested && !isEnding && board.get("\(other)-last") == nil
-                else {
-                    throw .interrupted
-                }
+                if entry == "last", last.heartbeat != nil { return }
+                try Interruption.check()
+                if entry != "last", isEnding || board.get("\(other)-last") != nil { throw .interrupted }
             }
             if let posted = board.get("\(other)-\(entry)"), posted.starts(with: mark) { return posted }
             try reason.get()
-            let now = MonotonicClock.now()
-            if let heartbeat = board.get("\(other)-live"), heartbeat != last.heartbeat { last = (heartbeat, now) }
-            let limit = last.heartbeat == nil ? Self.arrivalSeconds : Self.silenceSeconds
+            // Only a generator's first wait is for the arrival of the others.
+            let isFirst = last.heartbeat == nil && round.load(ordering: .relaxed) == 1
+            let limit = isFirst ? Self.arrivalSeconds : Self.silenceSeconds
             guard MonotonicClock.seconds(from: last.time, to: now) < limit else { throw silence(of: other, for: limit) }
             MonotonicClock.sleep(seconds: Self.pauseSeconds)
         }

@@ -74,8 +74,9 @@ extension Suite {
         defer { workers?.finish(isOver: isOver) }
         guard let team else { return }
         do throws(LoadGenError) {
+            if let failure = report.failure { progress.say("telling the other generators: \(failure.printable)") }
             let parts = try gather(report, isLast: true)
-            isOver = parts.count == team.count
+            isOver = true
             try record.merge(parts, ofWorkers: workers != nil)
         } catch {
             if report.state == .complete { record.fail(error) }
