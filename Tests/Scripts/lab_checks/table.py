@@ -52,7 +52,8 @@ BOTH = ("own", "running")
 PRESETS = {
     "suite quick --duration 0.5 --no-failover": Preset(BOTH, ("kv_write",), puts),
     "broker --duration 0.5": Preset(BOTH, ("ingest",), lambda page: records(page, "ingest")),
-    "groups --duration 1": Preset(BOTH, ("groups",), lambda page: requests(page, '"CommitOffsets"'), False),
+    "groups --duration 1": Preset(
+        BOTH, ("groups",), lambda page: total(page, "strata_committed_commands_total"), False),
     "failover --quick --trials 1 --fault transfer": Preset(BOTH, ("failover",), puts),
     "chaos --duration 5 --faults pause": Preset(("own",), ("chaos",), puts, False),
     "soak --duration 5": Preset(("own",), ("soak",), lambda page: 50 * requests(page, '"Produce"')),
