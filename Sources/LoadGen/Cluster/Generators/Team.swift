@@ -39,9 +39,9 @@ package final class Team: Sendable {
         guard place < count else {
             throw .cluster("\(count) generators have met as \(point.name) before: use another name")
         }
-        beat()
+        sendHeartbeat()
         WorkerThread(name: "team") { [self] in
-            repeat { MonotonicClock.sleep(seconds: 1) } while beat()
+            repeat { MonotonicClock.sleep(seconds: 1) } while sendHeartbeat()
         }
     }
 
@@ -70,15 +70,15 @@ package final class Team: Sendable {
     ///   - isLast: this generator will post nothing more. It waits also for latecomers, to tell them of its failure.
     ///   - check: throws if waiting is of no use.
     /// - Throws: `interrupted` if another generator has gone on to its last value, which tells why.
-    package func gather<Value: Codable>(
+    package func collect<Value: Codable>(
         _ own: Value, isLast: Bool = false, check: () throws(LoadGenError) -> Void
     ) throws(LoadGenError) -> [Value] {
         // Two entries suffice, because no generator can be two rounds ahead of another.
         let number = round.add(1, ordering: .relaxed).oldValue
         let (entry, mark) = isLast ? ("last", Data()) : ("\(number % 2)", Data("\(number) ".utf8))
-        if isLast { beat() }
+        if isLast { sendHeartbeat() }
         try board.put("\(place)-\(entry)", mark + LoadGenError.wrapping(JSONEncoder().encode(own)))
-        defer { if isLast { beat() } }
+        defer { if isLast { sendHeartbeat() } }
         var values: [Value] = []
         for other in 0..<count {
             let posted = try wait(for: entry, of: other, marked: mark, check).dropFirst(mark.count)
@@ -115,7 +115,7 @@ package final class Team: Sendable {
     }
 
     /// - Returns: false once this generator has left.
-    @discardableResult private func beat() -> Bool {
+    @discardableResult private func sendHeartbeat() -> Bool {
         hasLeft.withLock { hasLeft in
             guard !hasLeft else { return false }
             let metrics = recorder.metrics

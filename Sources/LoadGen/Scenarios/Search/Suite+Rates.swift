@@ -46,7 +46,7 @@ extension Suite {
             rows[rate] = all
             bottlenecks[rate] = meter.endWindow(clients: all[0][0].clients, lacksClients: clientChecks[rate] != nil)
             record.add(CheckTable.connections(of: name, unconnected: result.unconnected, firstError: result.firstError))
-            let trials = try gather(Trial(point: RateTrial(offeredPerSecond: share, result.all).point(), rows: all))
+            let trials = try collect(Trial(point: RateTrial(offeredPerSecond: share, result.all).point(), rows: all))
             return try LoadGenError.wrapping(Self.judge(trials, at: rate, by: rates.objective, loads))
         }
         if let firstError { progress.say("the first error: \(firstError)") }

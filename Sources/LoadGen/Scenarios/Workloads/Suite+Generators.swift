@@ -38,8 +38,8 @@ extension Suite {
     }
 
     /// Returns the values of all generators; only this one's if it is alone.
-    func gather<Value: Codable>(_ own: Value, isLast: Bool = false) throws(LoadGenError) -> [Value] {
-        try team?.gather(own, isLast: isLast) { () throws(LoadGenError) in try workers?.check() } ?? [own]
+    func collect<Value: Codable>(_ own: Value, isLast: Bool = false) throws(LoadGenError) -> [Value] {
+        try team?.collect(own, isLast: isLast) { () throws(LoadGenError) in try workers?.check() } ?? [own]
     }
 
     /// Waits until all generators are ready. Those with different scenarios only begin together.
@@ -50,7 +50,7 @@ extension Suite {
         let search = plan.rates.map { ["\($0.objective) at \($0.rates) from \($0.firstRate)"] } ?? []
         let command = plan.kind.rawValue + (plan.workload?.stopsEarly == true ? " --stop-early" : "")
         let scenario = [command] + search + plan.text.split(separator: "\n").map(String.init)
-        let all = try gather(Greeting(generators: team.count, scenario: scenario))
+        let all = try collect(Greeting(generators: team.count, scenario: scenario))
         if let other = all.first(where: { $0.generators != team.count }) {
             throw .failed("one generator of \(name) expects \(team.count) generators, another \(other.generators)")
         }
@@ -64,7 +64,7 @@ extension Suite {
             + "each runs, judges and reports only its own scenario"
         progress.say(detail)
         record.warn("generators_together", detail: detail)
-        _ = try gather(true, isLast: true)
+        _ = try collect(true, isLast: true)
         try self.team.take()?.leave()
     }
 
@@ -75,7 +75,7 @@ extension Suite {
         guard let team else { return }
         do throws(LoadGenError) {
             if let failure = report.failure { progress.say("telling the other generators: \(failure.printable)") }
-            let parts = try gather(report, isLast: true)
+            let parts = try collect(report, isLast: true)
             isOver = true
             try record.merge(parts, ofWorkers: workers != nil)
         } catch {
